@@ -24,9 +24,10 @@ const LANGUAGES = {
     tests: [],
   },
   python: {
-    isPending: true,
     driver: [built("clients/python/venv/bin/python"), join(root, "tests/clients/python/driver.py")],
-    tests: [],
+    tests: [
+      [built("clients/python/venv/bin/python"), "-B", "-m", "unittest", "discover", join(root, "tests/clients/python")],
+    ],
   },
   go: {
     isPending: true,

@@ -1,107 +1,228 @@
-"""The Python library's driver for scenarios.json. ../README.md specifies its interface."""
+"""The Python library's driver for scenarios.json. ../README.md specifies its interface.
 
-import asyncio
+The driver uses the synchronous API, which calls the asyncio API, so the scenarios cover both.
+"""
+
 import json
+import logging
+import math
+import os
 import signal
 import sys
+import threading
+import time
+from concurrent.futures import Future, wait
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-from holdfast import HoldfastError, Message, Queue, Reject, connect
+import holdfast
+from holdfast import HoldfastError, Message
 
 job = sys.argv[1]
 args = dict(pair.split("=", 1) for pair in sys.argv[2:])
+names = args["queue"].split(",")
+output_lock = threading.Lock()
 
 
-def numbers(*names: str) -> dict[str, Any]:
-    return {name.replace("-", "_"): int(args[name]) for name in names if name in args}
+class DriverError(Exception):
+    pass
+
+
+class Terminated(BaseException):
+    """Interrupts the main thread at SIGTERM."""
+
+
+class LogPrinter(logging.Handler):
+    def emit(self, record: logging.LogRecord) -> None:
+        emit("log", level=record.levelname.lower(), text=self.format(record))
+
+
+def numbers(*options: str) -> dict[str, Any]:
+    return {option.replace("-", "_"): int(args[option]) for option in options if option in args}
 
 
 def emit(event: str, **fields: object) -> None:
-    print(json.dumps({"event": event, **fields}), flush=True)
+    with output_lock:
+        print(json.dumps({"event": event, **fields}), flush=True)
 
 
-def report(n: int, result: asyncio.Future[str]) -> None:
-    try:
-        emit("published", n=n, id=result.result())
-    except HoldfastError as error:
-        emit("failed", n=n, code=error.code, reason=error.reason)
-    except asyncio.CancelledError:
-        emit("failed", n=n, code=903, reason="cancelled")
+def declare(client: holdfast.Client) -> None:
+    settings = {name: int(value) for name, value in [args["settings"].split(":")]} if "settings" in args else {}
+    if args.get("what") == "subscription":
+        client.declare_subscription(names[0], settings, topic=args["topic"])
+    elif args.get("what") == "topic":
+        client.declare_topic(names[0], settings)
+    else:
+        client.declare_queue(names[0], settings)
+    emit("declared")
 
 
-async def publish(queue: Queue) -> None:
+def report(n: int, result: object) -> None:
+    if isinstance(result, Future):
+        result = result.exception() or result.result()
+    if isinstance(result, HoldfastError):
+        emit("failed", n=n, code=result.code, reason=result.reason)
+    else:
+        emit("published", n=n, id=result)
+
+
+def publish(client: holdfast.Client) -> None:
     options = numbers("delay", "ttl", "durability", "priority")
-    options.update((name, args.get(name)) for name in ("key", "traceparent", "dedupid", "kind", "topic"))
+    options.update((name, args.get(name)) for name in ("key", "traceparent", "kind"))
+    options.update(dedup_id=args.get("dedupid"), subject=args.get("topic"))
     if "attribute" in args:
         options["attributes"] = dict([args["attribute"].split(":")])
-    results = []
-    for n, line in enumerate(Path(args["bodies"]).read_text("utf-8").split("\n")[:-1]):
+    targets = [client.topic(name) if args.get("what") == "topic" else client.queue(name) for name in names]
+    parse: Any = bytes.fromhex if "hex" in args else json.loads if "json" in args else str
+    bodies = [parse(line) for line in Path(args["bodies"]).read_text("utf-8").split("\n")[:-1]]
+    if "many" in args:
         try:
-            result = await queue.submit(bytes.fromhex(line) if "hex" in args else line, **options)
+            results: list[Any] = targets[0].publish_many(bodies, **options)
+        except holdfast.PublishManyError as error:
+            results = error.results
+        for n, result in enumerate(results):
+            report(n, result)
+        return
+    futures: list[Future[str]] = []
+    for n, body in enumerate(bodies):
+        try:
+            if "timeout" in args:  # the contract's timeout excludes the wait for a free slot
+                wait(futures[: max(0, n + 1 - int(args.get("max-pending", 1000)))])
+            futures.append(targets[n % len(targets)].submit(body, **numbers("timeout"), **options))
         except HoldfastError as error:
-            emit("failed", n=n, code=error.code, reason=error.reason)
+            report(n, error)
             continue
         emit("accepted", n=n)
-        result.add_done_callback(partial(report, n))
-        results.append(result)
-        if "timeout" in args:
-            asyncio.get_running_loop().call_later(int(args["timeout"]), result.cancel)
-    if results:
-        await asyncio.wait(results)
+        futures[-1].add_done_callback(partial(report, n))
+    wait(futures)
 
 
-async def handle(message: Message) -> None:
+def print_message(message: Message) -> str:
     text = message.body if isinstance(message.body, str) else ""
     emit(
         "message",
+        queue=message.queue,
         id=message.id,
         body=text,
         hex=isinstance(message.body, bytes) and message.body.hex(),
+        json=message.json() if message.attributes.get("content-type") == "application/json" else None,
         deliveries=message.deliveries,
         receivedAt=message.received_at.timestamp(),
         key=message.key,
         attributes=message.attributes,
         traceparent=message.traceparent,
         kind=message.kind,
-        topic=message.topic,
+        topic=message.subject,
         sequenceNumber=message.sequence_number,
         acceptedAt=message.accepted_at and message.accepted_at.timestamp() * 1000,
     )
-    while text.startswith("wait") and not Path(args["gate"]).exists():
-        await asyncio.sleep(0.02)
+    return text
+
+
+def wait_for_gate() -> None:
+    while not os.path.exists(args["gate"]):
+        time.sleep(0.02)
+
+
+def fail_if_requested(message: Message, text: str) -> None:
     if text.startswith("fail") and message.deliveries < 3:
-        raise RuntimeError(text)
+        raise DriverError(text)
+
+
+def settle_if_requested(message: Message, text: str) -> None:
+    if text.startswith("later") and message.deliveries == 1:
+        message.retry(after=2)
     if text.startswith("reject"):
-        raise Reject(text)
+        message.reject(text)
 
 
-async def main() -> None:
-    queue = await connect(
-        args["urls"],
-        login=args["login"],
-        ca=args["ca"],
-        listener=lambda event: emit(event.type, reason=str(event.error or "")),
-        **numbers("connect-timeout", "outage-timeout", "close-timeout", "max-pending"),
-    )
-    work = asyncio.create_task(
-        publish(queue) if job == "publish" else queue.consume(handle, **numbers("capacity", "retry-delay"))
-    )
-    over = asyncio.Event()
-    work.add_done_callback(lambda _: over.set())
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, work.cancel if "cancel" in args else over.set)
-    await over.wait()
-    if work.done() and not work.cancelled():
-        work.result()
+def handle(message: Message) -> None:
+    text = print_message(message)
+    if text.startswith("wait"):
+        wait_for_gate()
+    if text.startswith("block") and message.deliveries == 1:
+        message.wait_cancelled()
+        emit("cancelled")
+    fail_if_requested(message, text)
+    if text.startswith("later") and message.deliveries == 1:
+        raise holdfast.Retry(after=2)
+    if text.startswith("reject"):
+        raise holdfast.Reject(text)
+
+
+def handle_manually(message: Message) -> None:
+    text = print_message(message)
+
+    def settle() -> None:
+        wait_for_gate()
+        settle_if_requested(message, text)
+        message.ack()
+
+    threading.Thread(target=settle, daemon=True).start()
+
+
+def handle_batch(messages: list[Message]) -> None:
+    emit("batch", size=len(messages))
+    texts = [print_message(message) for message in messages]
+    for step in (settle_if_requested, fail_if_requested):
+        for message, text in zip(messages, texts, strict=True):
+            step(message, text)
+
+
+def consume(client: holdfast.Client) -> None:
+    options = numbers("concurrency", "timeout")
+    consumers = []
     try:
-        await queue.close()
+        for queue in map(client.queue, names):
+            if "batch" in args:
+                size, secs = int(args["batch"]), int(args.get("batch-wait", 1))
+                consumers.append(queue.consume_batch(handle_batch, max_size=size, max_wait=secs, **options))
+            else:
+                is_manual = "manual" in args
+                handler = handle_manually if is_manual else handle
+                consumers.append(queue.consume(handler, manual_ack=is_manual, **options))
+        for consumer in consumers:
+            consumer.wait()
+    finally:
+        for consumer in consumers if "cancel" in args else []:
+            consumer.stop()
+
+
+def on_sigterm(number: int, frame: object) -> None:
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    raise Terminated
+
+
+def main() -> None:
+    if "default-log" not in args:
+        logging.getLogger("holdfast").addHandler(LogPrinter())
+        logging.getLogger("holdfast").setLevel(logging.INFO)
+    options = numbers("connect-timeout", "outage-timeout", "close-timeout", "max-pending")
+    if "grace" in args:
+        options["grace_period"] = int(args["grace"])
+    client = holdfast.connect(
+        args.get("urls"),
+        access_key=args.get("access-key"),
+        ca=args.get("ca"),
+        publish_timeout=math.inf,
+        on_event=lambda event: emit(event.type, reason=str(event.error or "")),
+        **options,
+    )
+    try:
+        signal.signal(signal.SIGTERM, on_sigterm)
+        {"declare": declare, "publish": publish, "consume": consume}[job](client)
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    except Terminated:
+        pass
+    try:
+        client.close()
         emit("closed")
     except HoldfastError as error:
         emit("closed", code=error.code, reason=error.reason)
 
 
 try:
-    asyncio.run(main())
+    main()
 except HoldfastError as error:
     emit("error", code=error.code, reason=error.reason)

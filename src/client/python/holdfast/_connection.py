@@ -1,137 +1,134 @@
-"""A Connection is one WebSocket. A Reconnector opens a new Connection whenever the previous one ends."""
+"""One WebSocket connection: dialing, matching replies to requests, and heartbeats."""
 
 import asyncio
 import json
-import random
+import os
 import socket
 import ssl
 from collections import deque
 from collections.abc import Callable
-from contextlib import suppress
-from dataclasses import dataclass
-from enum import IntEnum
-from typing import Any, Literal, Protocol
+from contextlib import closing, suppress
+from functools import partial
+from typing import Any
 from urllib.parse import urlsplit
+from weakref import WeakSet
 
 import websockets
 
-
-class Code(IntEnum):
-    WRONG_LOGIN = 107
-    QUEUE_FULL = 210
-    QUEUE_MEMORY_FULL = 211
-    NO_SUCH_QUEUE = 600
-    TOO_LARGE = 605
-    INVALID = 901
-    CLOSED = 902
-    TIMEOUT = 903
-    CERTIFICATE = 904
-    UNCERTAIN = 905
-    CONNECTION = 906
-
-
-class HoldfastError(Exception):
-    """A library or server error. code is a value of Code, or another from FAILURE CODES in holdfast-protocol(7)."""
-
-    def __init__(self, code: int, reason: str) -> None:
-        super().__init__(code, reason)
-        self.code = code
-        self.reason = reason
-
-    def __str__(self) -> str:
-        return f"{self.reason} (code {self.code})"
-
-
-def check(condition: object, reason: str, code: Code = Code.INVALID) -> None:
-    if not condition:
-        raise HoldfastError(code, reason)
-
+from ._errors import Code, HoldfastError
+from ._threads import ThreadPool, resolve
 
 MAX_IDLE_INTERVALS = 3
-MIN_BACKOFF = 0.1
-MAX_BACKOFF = 3.0
-STABLE_SECS = 5
+MAX_SEND_INTERVAL_SECS = 30.0
+CLOSE_CODE_TOO_LARGE = 1009
 DISABLED_FEATURES: dict[str, Any] = {"compression": None, "max_size": None, "open_timeout": None, "ping_interval": None}
-# The errors after which a new connection may succeed, such as a session that cannot be resumed, an oversize message or
-# a busy server.
-RETRYABLE = {109, *range(500, 506), 620, Code.TOO_LARGE, Code.CERTIFICATE, Code.CONNECTION}
 
 Frame = dict[str, Any]
 to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
 
-
-@dataclass(frozen=True)
-class Event:
-    type: Literal["connected", "disconnected", "session-lost", "handler-failed"]
-    url: str | None = None
-    error: BaseException | None = None
+_sockets: WeakSet[socket.socket] = WeakSet()
 
 
-@dataclass(frozen=True)
-class Options:
-    urls: list[str]
-    tls: ssl.SSLContext
-    listener: Callable[[Event], object] | None
-    heartbeat: float
-    outage_timeout: float
-    close_timeout: float
-    max_pending: int
+def _release_inherited_sockets() -> None:
+    """Drops a child process's references to the connections of its parent.
+
+    Otherwise the child would keep those connections open after the parent's death, and the server would not requeue the
+    parent's messages. Each descriptor is redirected instead of closed, because a socket object still owns its number.
+    """
+    inherited = [sock for sock in _sockets if sock.fileno() >= 0]
+    _sockets.clear()
+    if inherited:
+        with open(os.devnull, "rb") as null:
+            for sock in inherited:
+                os.dup2(null.fileno(), sock.fileno(), inheritable=False)
 
 
-async def dial(url: str, rotation: int) -> socket.socket:
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_release_inherited_sockets)
+
+
+async def _look_up(host: str | None, port: int) -> list[Any]:
+    look_up = partial(socket.getaddrinfo, host, port, type=socket.SOCK_STREAM)
+    with closing(ThreadPool("holdfast-dns")) as pool:
+        try:
+            addresses, error = await pool.run(look_up)
+        except RuntimeError:  # some Python versions cannot start a thread during atexit
+            return look_up()
+    if error:
+        raise error
+    return list(addresses)
+
+
+async def _dial(url: str, rotation: int) -> socket.socket:
     """Connects to the URL's host. One name may cover all nodes, so rotation selects the address to try first."""
-    loop = asyncio.get_running_loop()
     parts = urlsplit(url)
-    found = deque(sorted(await loop.getaddrinfo(parts.hostname, parts.port or 443, type=socket.SOCK_STREAM)))
+    found = deque(sorted(await _look_up(parts.hostname, parts.port or 443)))
     found.rotate(rotation)
+    failure = OSError("the host name has no address")
     for family, kind, protocol, _, address in found:
         try:
             with socket.socket(family, kind, protocol) as attempt:
+                _sockets.add(attempt)
                 attempt.setblocking(False)
-                await loop.sock_connect(attempt, address)
-                return attempt.dup()
+                await asyncio.get_running_loop().sock_connect(attempt, address)
+                connected = attempt.dup()
+                _sockets.add(connected)
+                return connected
         except OSError as error:
             failure = error
     raise failure
 
 
-def translate_error(url: str, error: Exception) -> HoldfastError:
+def _translate_error(url: str, error: Exception) -> HoldfastError:
     if isinstance(error, ssl.SSLCertVerificationError):
-        return HoldfastError(Code.CERTIFICATE, f"{url}: {error.verify_message} (check the ca option)")
+        return HoldfastError(Code.CERTIFICATE, f"{url}: {error.verify_message} (check the ca option or HOLDFAST_CA)")
     if getattr(getattr(error, "response", error), "status_code", None) == 400:  # moved in websockets 14
-        return HoldfastError(Code.NO_SUCH_QUEUE, f"{url}: the queue does not exist")
-    if isinstance(error, websockets.ConnectionClosed) and error.rcvd and error.rcvd.code == 1009:
-        return HoldfastError(Code.TOO_LARGE, "the message is longer than the queue's max-ws-msg-len")
-    cause = "" if isinstance(error, websockets.ConnectionClosed) else str(error)
-    return HoldfastError(Code.CONNECTION, f"{url}: {cause or 'the connection was closed'}")
+        return HoldfastError(Code.NO_SUCH_QUEUE, f"{url}: the server rejected the request with HTTP status 400")
+    if isinstance(error, websockets.ConnectionClosed):
+        if error.rcvd and error.rcvd.code == CLOSE_CODE_TOO_LARGE:
+            return HoldfastError(Code.TOO_LARGE, f"{url}: the server closed the connection for an oversized request")
+        return HoldfastError(Code.CONNECTION, f"{url}: the connection was closed")
+    return HoldfastError(Code.CONNECTION, f"{url}: {str(error) or 'the connection was closed'}")
 
 
 class Connection:
-    def __init__(self, url: str) -> None:
+    """A connection that is used once. run() opens it and returns when it has ended."""
+
+    def __init__(self, url: str, path: str) -> None:
         self.url = url
-        self.replies = 0
+        self.successes = 0  # the number of successful replies
         self.on_push: Callable[[Frame], None] = lambda frame: None
+        self._path = path
+        self._loop = asyncio.get_running_loop()
         self._on_replies: deque[Callable[[Frame], None]] = deque()  # callbacks, in request order
         self._outgoing: asyncio.Queue[str | None] = asyncio.Queue()  # None is a ping
         self._idle_intervals = 1  # heartbeat intervals without input, including the current interval
-        self._ended: asyncio.Future[HoldfastError] = asyncio.Future()
+        self._last_sent = self._loop.time()
+        self._keepalive: asyncio.TimerHandle | None = None
+        self._ended: asyncio.Future[HoldfastError] = self._loop.create_future()
 
     def request(self, text: str, on_reply: Callable[[Frame], None] = lambda reply: None) -> None:
         """Sends a request. on_reply is not called if the connection ends before the reply arrives."""
         self._on_replies.append(on_reply)
         self._outgoing.put_nowait(text)
 
-    def end(self, error: HoldfastError) -> None:
-        if not self._ended.done():
-            self._ended.set_result(error)
+    def keep_alive(self, consumer_timeout: float) -> None:
+        """Starts to send pings often enough that the server does not consider this consumer silent. 0 is no timeout."""
+        self._ping_if_silent(min(consumer_timeout / 3 or MAX_SEND_INTERVAL_SECS, MAX_SEND_INTERVAL_SECS))
 
-    async def run(self, options: Options, rotation: int, on_open: Callable[[], None]) -> HoldfastError:
-        reader = asyncio.create_task(self._read(options, rotation, on_open))
+    def end(self, error: HoldfastError) -> None:
+        resolve(self._ended, error)
+
+    async def run(
+        self, tls: ssl.SSLContext, heartbeat: float, rotation: int, on_open: Callable[[], None]
+    ) -> HoldfastError:
+        """Opens the connection, and returns the error with which it ends."""
+        reader = asyncio.create_task(self._read(tls, rotation, on_open))
         try:
             # Counting intervals instead of elapsed time avoids a false timeout after a handler has blocked the event
             # loop.
             while not self._ended.done():
-                await asyncio.wait([self._ended], timeout=options.heartbeat)
+                await asyncio.wait([self._ended], timeout=heartbeat)
                 self._idle_intervals += 1
                 if self._idle_intervals > MAX_IDLE_INTERVALS:
                     self.end(HoldfastError(Code.CONNECTION, f"{self.url}: heartbeat timeout"))
@@ -139,13 +136,22 @@ class Connection:
                     self._outgoing.put_nowait(None)
             return self._ended.result()
         finally:
+            if self._keepalive:
+                self._keepalive.cancel()
             reader.cancel()
+            await asyncio.wait([reader])
 
-    async def _read(self, options: Options, rotation: int, on_open: Callable[[], None]) -> None:
+    def _ping_if_silent(self, interval: float) -> None:
+        if self._loop.time() >= self._last_sent + interval:
+            self._last_sent = self._loop.time()
+            self._outgoing.put_nowait(None)
+        self._keepalive = self._loop.call_at(self._last_sent + interval, self._ping_if_silent, interval)
+
+    async def _read(self, tls: ssl.SSLContext, rotation: int, on_open: Callable[[], None]) -> None:
         try:
-            sock, name = await dial(self.url, rotation), urlsplit(self.url).hostname
+            sock, host = await _dial(self.url, rotation), urlsplit(self.url).hostname
             ws = await websockets.connect(
-                self.url, sock=sock, ssl=options.tls, server_hostname=name, **DISABLED_FEATURES
+                f"{self.url}/{self._path}", sock=sock, ssl=tls, server_hostname=host, **DISABLED_FEATURES
             )
             writer = asyncio.create_task(self._write(ws))
             try:
@@ -158,7 +164,7 @@ class Connection:
                 if not ws.transport.is_closing():
                     ws.transport.abort()
         except Exception as error:
-            self.end(translate_error(self.url, error))
+            self.end(_translate_error(self.url, error))
 
     async def _write(self, ws: Any) -> None:
         with suppress(websockets.WebSocketException, OSError):  # the reader reports the error
@@ -170,6 +176,7 @@ class Connection:
                     await asyncio.sleep(0)
                 else:
                     (await ws.ping()).add_done_callback(self._pong)
+                self._last_sent = self._loop.time()
 
     def _pong(self, pong: asyncio.Future[float]) -> None:
         if not pong.cancelled() and not pong.exception():
@@ -178,81 +185,7 @@ class Connection:
     def _receive(self, frame: Frame) -> None:
         self._idle_intervals = 0
         if "status" in frame:
-            self.replies += 1
+            self.successes += "code" not in frame
             self._on_replies.popleft()(frame)
         else:
             self.on_push(frame)
-
-
-class Role(Protocol):
-    def login(self) -> Frame: ...
-    def logged_in(self, connection: Connection, reply: Frame) -> None: ...
-    def lost(self, error: HoldfastError) -> None: ...
-
-
-class Reconnector:
-    """Maintains a logged-in connection for a role, and reconnects with exponential backoff.
-
-    Without a role, it only checks that the queue is reachable and then stops.
-    """
-
-    def __init__(self, options: Options, role: Role | None = None) -> None:
-        self._options = options
-        self._role = role
-        self._loop = asyncio.get_running_loop()
-        self._connection = Connection(options.urls[0])
-        self._outage = self._loop.call_later(options.outage_timeout, self._on_outage_timeout)
-        self._last_reason = "no response"
-        self._stopped: asyncio.Future[HoldfastError | None] = asyncio.Future()
-
-    def stop(self, error: HoldfastError | None = None) -> None:
-        if not self._stopped.done():
-            self._stopped.set_result(error)
-            self._connection.end(HoldfastError(Code.CLOSED, "closed"))
-
-    def emit(self, event: Event) -> None:
-        if self._options.listener:
-            self._loop.call_soon(self._options.listener, event)  # deferred, so that it can raise or call the library
-
-    async def run(self) -> HoldfastError | None:
-        """Reconnects until stopped. Returns the error that caused the stop, or None after a normal stop."""
-        backoff = MIN_BACKOFF
-        attempt = random.randrange(2**16)
-        while not self._stopped.done():
-            if self._outage.cancelled():
-                self._outage = self._loop.call_later(self._options.outage_timeout, self._on_outage_timeout)
-            attempt += 1
-            rounds, index = divmod(attempt, len(self._options.urls))
-            began = self._loop.time()
-            self._connection = Connection(self._options.urls[index])
-            error = await self._connection.run(self._options, rounds + index, self._log_in)
-            self._last_reason = error.reason
-            if error.code not in RETRYABLE or (not self._role and error.code == Code.CERTIFICATE):
-                self.stop(error)
-            if self._role:
-                self._role.lost(error)
-            if not self._stopped.done():
-                self.emit(Event("disconnected", self._connection.url, error))
-            if self._connection.replies > 1 or self._loop.time() - began > STABLE_SECS:
-                backoff = MIN_BACKOFF
-            await asyncio.wait([self._stopped], timeout=random.uniform(backoff / 2, backoff))
-            backoff = min(2 * backoff, MAX_BACKOFF)
-        self._outage.cancel()
-        return self._stopped.result()
-
-    def _log_in(self) -> None:
-        if self._role:
-            self._connection.request(to_json(self._role.login()), self._logged_in)
-        else:
-            self.stop()
-
-    def _logged_in(self, reply: Frame) -> None:
-        if "code" in reply:
-            self._connection.end(HoldfastError(reply["code"], reply["reason"]))
-        elif self._role:
-            self._outage.cancel()
-            self.emit(Event("connected", self._connection.url))
-            self._role.logged_in(self._connection, reply)
-
-    def _on_outage_timeout(self) -> None:
-        self.stop(HoldfastError(Code.TIMEOUT, f"timed out while connecting: {self._last_reason}"))

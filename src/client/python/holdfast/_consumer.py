@@ -1,196 +1,297 @@
-"""One consumer session.
+"""Runs the handlers of one consumer.
 
-A message is in flight from its delivery until the server confirms its settlement, which is an ack or a nack.
+A consumer has `concurrency` slots. A call of the handler occupies one slot until the handler has returned and all its
+messages are settled. A cancelled handler therefore occupies its slot for as long as it runs.
+
+The capacity that the server sees is the number of unsettled messages in calls, plus one batch for each free slot. A
+message that arrives without a free slot is returned as unseen, so that another consumer can handle it. A handler for
+single messages is treated as a batch handler with a batch size of 1.
 """
 
 import asyncio
+import contextvars
 import inspect
-import math
-import re
-import time
-from base64 import b64decode
+import threading
 from collections import deque
-from collections.abc import Callable
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from functools import partial
+from typing import Any
 
-from ._connection import Code, Connection, Event, Frame, HoldfastError, Reconnector, Options, to_json
+from ._connection import Frame
+from ._errors import Code, HoldfastError, check
+from ._message import ACK, REQUEUE, UNSEEN, CancelReason, Reject, Retry, settlement_for
+from ._options import logger, to_seconds
+from ._reconnector import Cluster
+from ._session import Delivery, Session
+from ._threads import ThreadPool, call_on_loop, running_loop
+from ._tracing import trace_handler
 
-CANNOT_RESUME = 109
-NOT_IN_FLIGHT = 301
-CANNOT_BE_DEAD_LETTER = 305
-RESUME_TIMEOUT_SECS = 5
-MAX_RETRY_DELAY_SECS = 300
-REASON_BYTES = 256
+CLEANUP_SECS = 1  # the time that handlers get to react to their cancellation at shutdown
 
-Handler = Callable[["Message"], object]
-
-
-class Reject(Exception):
-    """An exception that a handler can raise to dead-letter its message."""
-
-
-class Message:
-    def __init__(self, frame: Frame) -> None:
-        self.id: str = frame["id"]
-        self.body: str | bytes = b64decode(frame["body"]) if frame["type"] == 2 else frame["body"]
-        self.key: str | None = frame.get("publisherkey")
-        self.attributes: dict[str, str] = frame.get("attributes", {})
-        self.traceparent = self.attributes.get("traceparent")
-        self.deliveries: int = frame.get("deliveries", 1)
-        self.received_at = datetime.fromtimestamp(frame["recdat"], UTC)
-        # The remaining fields apply to messages that were published to a topic.
-        self.sequence_number: int | None = frame.get("sequence_number")
-        self.kind: str | None = frame.get("kind")
-        self.topic: str | None = frame.get("topic")
-        self.accepted_at = datetime.fromtimestamp(ms / 1000, UTC) if (ms := frame.get("accepted_at")) else None
-        self.replayed: bool = frame.get("replayed", False)
-        self.dead_deliveries: int | None = frame.get("dead_deliveries")
-        self.dead_reason: str | None = frame.get("dead_reason")
-        self.dead_at = datetime.fromtimestamp(ms / 1000, UTC) if (ms := frame.get("dead_at")) else None
+_handler_thread = threading.local()  # its attribute `consumer` is set in the threads that run plain handlers
 
 
-@dataclass
-class Entry:
-    message: Message
-    settlement: Frame = field(default_factory=dict)
-    redelivery: Frame | None = None  # a delivery of the same message that arrived after the settlement was sent
+@dataclass(frozen=True)
+class ConsumerOptions:
+    handler: Callable[[Any], object]
+    concurrency: int
+    timeout: float | None
+    manual_ack: bool
+    is_batch: bool = False
+    max_size: int = 1
+    max_wait: float = 0
 
-    def is_retry(self, frame: Frame) -> bool:
-        """Returns True if frame is the new attempt after a requested retry, as opposed to a replay after a resume."""
-        return "retry" in self.settlement and frame.get("deliveries", 1) > self.message.deliveries
+    def __post_init__(self) -> None:
+        check(callable(self.handler), "the handler must be callable")
+        is_generator = inspect.isgeneratorfunction(self.handler) or inspect.isasyncgenfunction(self.handler)
+        check(not is_generator, "the handler must not be a generator, because calling it would not execute it")
+        for name in ("concurrency", "max_size"):
+            value = getattr(self, name)
+            check(isinstance(value, int) and value > 0, f"{name} must be a positive integer, not {value!r}")
+        check(self.timeout is None or to_seconds("timeout", self.timeout) > 0, "timeout must be positive or None")
+        to_seconds("max_wait", self.max_wait)
 
 
-class Consumer:
-    def __init__(self, options: Options, login: Frame, handler: Handler, capacity: int, retry_delay: int) -> None:
-        self._login = login
-        self._handler = handler
-        self._capacity = capacity
-        self._retry_delay = retry_delay
-        self._connection: Connection | None = None  # set from login until logout or disconnection
-        self._resume: Frame = {}
-        self._resume_until = 0.0  # if a resume is rejected after this time, the session is abandoned
-        self._in_flight: dict[str, Entry] = {}
-        # Entries that wait for a handler because the handlers of a lost session still use the capacity.
-        self._waiting: deque[Entry] = deque()
-        self._running: dict[str, asyncio.Task[None]] = {}
-        self._is_stopping = False
-        # True while settlements are deferred until the replay shows which of them took effect.
-        self._is_catching_up = False
-        self._reconnector = Reconnector(options, self)
+@dataclass(eq=False)
+class _Call:
+    """One call of the handler."""
+
+    deliveries: list[Delivery]
+    task: asyncio.Task[None] | None = None  # None after the handler has returned
+    timer: asyncio.TimerHandle | None = None
+    is_awaiting: bool = False  # the task is executing an async handler, which cancelling the task interrupts
+    is_cancelled: bool = False
+    timeout_error: TimeoutError | None = None
+
+    def count_open(self) -> int:
+        return sum(delivery.is_open for delivery in self.deliveries)
+
+    def cancel(self, reason: CancelReason) -> None:
+        for delivery in self.deliveries:
+            delivery.message._cancel(reason)
+        if self.task and self.is_awaiting and not self.is_cancelled:
+            self.task.cancel()
+        self.is_cancelled = True
+
+
+class Dispatcher:
+    """The implementation of a consumer.
+
+    The result of the task `done` is the error with which the consumer ended, or None.
+    """
+
+    def __init__(self, cluster: Cluster, queue: str, options: ConsumerOptions) -> None:
+        self.queue = queue
+        self.is_stopping = False
+        self.gave_up_at: float | None = None  # the time at which the consumer stopped waiting for its handlers
+        self._cluster = cluster
+        self._options = options
+        self._loop = asyncio.get_running_loop()
+        self._context = contextvars.copy_context()  # each call runs in a copy of this context
+        self._pool = ThreadPool(f"holdfast-{queue}")
+        self._waiting: deque[Delivery] = deque()
+        self._calls: set[_Call] = set()
+        self._is_awake = False  # _advance() is scheduled
+        # True if the server has sent more messages than fit. That can repeat without end if a message in a handler was
+        # revoked during an outage, so the capacity is 0 until a slot is free.
+        self._is_overrun = False
+        self._batch_timer: asyncio.TimerHandle | None = None
+        self._shutdown_timer: asyncio.TimerHandle | None = None
+        self._session = Session(cluster, queue, self)
         self.done = asyncio.create_task(self._run())
 
-    async def stop(self, timeout: float) -> HoldfastError | None:
-        self._is_stopping = True
-        # The protocol has no capacity 0. With capacity 1, no new message arrives until the last ack, and the logout
-        # follows that ack immediately.
-        if self._connection:
-            self._connection.request('{"capacity":1}')
-        self._advance()
-        try:
-            await asyncio.wait([self.done], timeout=timeout)
-        finally:
-            self._reconnector.stop(
-                HoldfastError(Code.TIMEOUT, "stopped with unacknowledged messages, which may be redelivered")
-            )
-        return await self.done
+    @property
+    def has_started(self) -> bool:
+        return self._session.started.done()
 
-    def login(self) -> Frame:
-        return {**self._login, **self._resume, "capacity": 1 if self._is_stopping else self._capacity}
+    async def wait_until_started(self) -> None:
+        await self._session.reconnector.wait_for(self._session.started, f"start a consumer of {self.queue!r}")
 
-    def logged_in(self, connection: Connection, reply: Frame) -> None:
-        self._connection = connection
-        self._resume_until = math.inf if self._resume else 0
-        self._resume = {"sessionid": reply["sessionid"], "replay": True}
-        connection.on_push = self._deliver
-        # The reply to a capacity request marks the end of the replay. The request is also needed if stop() was called
-        # during the login.
-        self._is_catching_up = self._is_stopping or any(entry.settlement for entry in self._in_flight.values())
-        if self._is_catching_up:
-            connection.request(to_json({"capacity": self.login()["capacity"]}), self._caught_up)
+    def is_called_by_handler(self) -> bool:
+        """Returns True if the caller is a handler of this consumer. May be called from any thread."""
+        if running_loop() is self._loop:
+            return any(call.task is asyncio.current_task() for call in self._calls if call.task)
+        return getattr(_handler_thread, "consumer", None) is self
 
-    def _caught_up(self, reply: Frame) -> None:
-        self._is_catching_up = False
-        for entry in self._in_flight.values():
-            self._send_settlement(entry)
-        self._advance()
-
-    def lost(self, error: HoldfastError) -> None:
-        self._connection = None
-        while self._waiting:
-            del self._in_flight[self._waiting.pop().message.id]  # the server redelivers the message
-        if error.code == CANNOT_RESUME:
-            # The server may not have noticed yet that the old connection is closed, so retry for a while. The server
-            # does not save a session that never received a message, so such a session is abandoned immediately.
-            self._resume_until = min(self._resume_until, time.monotonic() + RESUME_TIMEOUT_SECS)
-            if time.monotonic() > self._resume_until:
-                self._resume = {}
-                self._reconnector.emit(Event("session-lost", error=error))
-        self._advance()
-
-    async def _run(self) -> HoldfastError | None:
-        error = await self._reconnector.run()
-        for task in self._running.values():
-            task.cancel()
-        return error
-
-    def _deliver(self, frame: Frame) -> None:
-        # Ignore pushes that are not deliveries, and deliveries that the logout will requeue.
-        if "body" not in frame or not self._connection:
+    def stop(self, grace_period: float) -> None:
+        """Starts the shutdown. A further call can shorten the grace period."""
+        deadline = self._loop.time() + grace_period
+        if self.done.done() or self.gave_up_at or (self._shutdown_timer and self._shutdown_timer.when() < deadline):
             return
-        self._resume_until = math.inf
-        if (known := self._in_flight.get(frame["id"])) and not (self._is_catching_up and known.is_retry(frame)):
-            known.redelivery = frame
-        else:
-            entry = self._in_flight[frame["id"]] = Entry(Message(frame))
-            self._waiting.append(entry)
-            self._advance()
+        self.is_stopping = True
+        self._set_shutdown_timer(grace_period, self._give_up)
+        self.wake()
+
+    # --- The session's owner ---
+
+    def capacity(self) -> int:
+        if self.is_stopping or self._is_overrun:
+            return 0
+        free_slots = self._options.concurrency - len(self._calls)
+        return sum(call.count_open() for call in self._calls) + free_slots * self._options.max_size
+
+    def delivered(self, delivery: Delivery) -> None:
+        self._waiting.append(delivery)
+        self.wake()
+
+    def wake(self) -> None:
+        if not self._is_awake:
+            self._is_awake = True
+            self._loop.call_soon(self._advance)
+
+    # --- Scheduling ---
 
     def _advance(self) -> None:
-        while self._waiting and len(self._running) < self._capacity:
-            entry = self._waiting.popleft()
-            self._running[entry.message.id] = asyncio.create_task(self._handle(entry))
-        if self._is_stopping and not self._running and not (self._connection and self._is_catching_up):
-            if self._connection:
-                self._connection.request('{"logout":true}', lambda reply: self._reconnector.stop())
-            elif not self._in_flight:
-                self._reconnector.stop()
-            self._connection = None
+        """Brings the calls and the server up to date. Every change of state leads here through wake()."""
+        self._is_awake = False
+        for call in [call for call in self._calls if not call.task and not call.count_open()]:
+            self._calls.remove(call)
+            self._is_overrun = False
+            if call.timer:
+                call.timer.cancel()
+        self._waiting = deque(delivery for delivery in self._waiting if delivery.is_open)
+        self._start_calls()
+        if self.is_stopping or len(self._calls) == self._options.concurrency:
+            while self._waiting:
+                self._is_overrun = True
+                self._session.settle(self._waiting.popleft(), UNSEEN)
+        self._session.flush()
+        if self.is_stopping and (self.gave_up_at or not self._calls):
+            self._give_up()
+            self._session.finish()
 
-    async def _handle(self, entry: Entry) -> None:
+    def _start_calls(self) -> None:
+        options = self._options
+        if self._batch_timer:
+            self._batch_timer.cancel()
+        while self._waiting and len(self._calls) < options.concurrency and not self.is_stopping:
+            due = self._waiting[0].arrived_at + options.max_wait
+            if len(self._waiting) < options.max_size and self._loop.time() < due:
+                self._batch_timer = self._loop.call_at(due, self.wake)
+                return
+            call = _Call([self._waiting.popleft() for _ in range(min(options.max_size, len(self._waiting)))])
+            for delivery in call.deliveries:
+                delivery.message._settle = partial(self._settle_from_any_thread, delivery)
+                delivery.on_withdrawn = partial(self._on_withdrawn, call, delivery)
+            if options.timeout:
+                call.timer = self._loop.call_later(options.timeout, self._on_timeout, call)
+            call.task = asyncio.create_task(self._execute(call), context=self._context.copy())
+            self._calls.add(call)
+
+    def _settle_from_any_thread(self, delivery: Delivery, settlement: Frame) -> None:
+        if running_loop() is self._loop:
+            self._session.settle(delivery, settlement)
+        else:
+            call_on_loop(self._loop, partial(self._session.settle, delivery, settlement))
+
+    def _settle_all(self, call: _Call, settlement: Frame) -> None:
+        for delivery in call.deliveries:
+            self._session.settle(delivery, settlement)
+
+    def _on_withdrawn(self, call: _Call, delivery: Delivery, reason: CancelReason) -> None:
+        delivery.message._cancel(reason)
+        if not call.count_open():
+            call.cancel(reason)
+
+    def _on_timeout(self, call: _Call) -> None:
+        if not call.is_cancelled:
+            call.timeout_error = TimeoutError(f"the handler did not finish within {self._options.timeout:g} s")
+            self._report(call, call.timeout_error)
+            self._settle_all(call, settlement_for(call.timeout_error))
+            call.cancel("timeout")
+
+    # --- One call ---
+
+    async def _execute(self, call: _Call) -> None:
+        messages = [delivery.message for delivery in call.deliveries]
         try:
-            if inspect.isawaitable(result := self._handler(entry.message)):
-                await result
-            entry.settlement = {"ack": 1}
-        except (Exception, asyncio.CancelledError) as error:  # other code may cancel a task that the handler awaits
-            line = re.sub(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]", " ", str(error) or type(error).__name__)
-            entry.settlement = {"ack": 0, "reason": line.encode()[:REASON_BYTES].decode(errors="ignore")}
-            if not isinstance(error, Reject):
-                doubled = self._retry_delay * 2 ** min(entry.message.deliveries - 1, 10)
-                entry.settlement["retry"] = max(self._retry_delay, min(doubled, MAX_RETRY_DELAY_SECS))
-            self._reconnector.emit(Event("handler-failed", error=error))
-        del self._running[entry.message.id]
-        self._send_settlement(entry)
-        self._advance()
+            with trace_handler(self.queue, messages, self._options.is_batch) as record_error:
+                error = await self._call_handler(call, messages if self._options.is_batch else messages[0])
+                if failure := call.timeout_error or error:
+                    record_error(failure)
+                if error is not None:
+                    if not (call.is_cancelled and isinstance(error, asyncio.CancelledError)):
+                        self._report(call, error)
+                    self._settle_all(call, settlement_for(error))
+                elif not self._options.manual_ack:
+                    self._settle_all(call, ACK)
+        finally:
+            call.task = None
+            self.wake()
 
-    def _send_settlement(self, entry: Entry) -> None:
-        entry.redelivery = None
-        if self._connection and entry.settlement and not self._is_catching_up:
-            self._connection.request(
-                to_json({"id": entry.message.id, **entry.settlement}), partial(self._on_reply, entry)
-            )
+    async def _call_handler(self, call: _Call, argument: object) -> BaseException | None:
+        """Calls the handler, and returns the exception that it raised."""
+        handler = self._options.handler
 
-    def _on_reply(self, entry: Entry, reply: Frame) -> None:
-        code = reply.get("code", 0)
-        if code == CANNOT_BE_DEAD_LETTER:
-            entry.settlement = {"ack": 1}
-            self._send_settlement(entry)
-        elif code in (0, NOT_IN_FLIGHT):
-            del self._in_flight[entry.message.id]
-            # A delivery that arrived while the settlement was pending is only a replay, unless the server rejected the
-            # settlement or the delivery is the requested retry.
-            if entry.redelivery and (code == NOT_IN_FLIGHT or entry.is_retry(entry.redelivery)):
-                self._deliver(entry.redelivery)
-        elif self._connection:
-            self._connection.end(HoldfastError(code, reply["reason"]))
+        def call_in_thread() -> object:
+            _handler_thread.consumer = self
+            return handler(argument)
+
+        try:
+            if inspect.iscoroutinefunction(handler):
+                result, error = handler(argument), None
+            else:
+                result, error = await self._pool.run(call_in_thread)
+            # A plain function can also return a coroutine, for example if it is a lambda that calls an async function.
+            if inspect.isawaitable(result):
+                await self._await_handler(call, result)
+            return error
+        except (Exception, asyncio.CancelledError) as raised:  # other code may cancel a task that the handler awaits
+            return raised
+
+    async def _await_handler(self, call: _Call, result: Awaitable[object]) -> None:
+        if call.is_cancelled and call.task:
+            call.task.cancel()
+        call.is_awaiting = True
+        await result
+
+    def _report(self, call: _Call, error: BaseException) -> None:
+        first = call.deliveries[0].message
+        if self._options.is_batch:
+            subject = f"a batch of {len(call.deliveries)} messages of {self.queue!r}, starting with {first.id}"
+        else:
+            subject = f"message {first.id} of {self.queue!r} (delivery {first.deliveries})"
+        if isinstance(error, Retry):
+            logger.debug("the handler requested a retry of %s", subject)
+        elif isinstance(error, Reject):
+            logger.warning("the handler rejected %s: %s", subject, error.reason)
+        else:
+            logger.error("the handler failed on %s", subject, exc_info=error)
+
+    # --- Shutdown ---
+
+    def _set_shutdown_timer(self, delay: float, callback: Callable[[], None]) -> None:
+        if self._shutdown_timer:
+            self._shutdown_timer.cancel()
+        self._shutdown_timer = self._loop.call_later(delay, callback)
+
+    def _give_up(self) -> None:
+        """Ends the grace period: cancels the remaining calls, requeues their messages and starts the close timeout."""
+        if self.gave_up_at:
+            return
+        self.gave_up_at = self._loop.time()
+        if self._calls:
+            logger.warning("the grace period has ended, cancelling %d handlers of %r", len(self._calls), self.queue)
+        for call in self._calls:
+            self._settle_all(call, REQUEUE)
+            call.cancel("shutdown")
+        error = HoldfastError(Code.TIMEOUT, f"the consumer of {self.queue!r} stopped with unconfirmed acks")
+        self._set_shutdown_timer(self._cluster.options.close_timeout, lambda: self._session.reconnector.stop(error))
+        self.wake()
+
+    async def _run(self) -> HoldfastError | None:
+        try:
+            error = await self._session.reconnector.done
+        finally:
+            self.gave_up_at = self.gave_up_at or self._loop.time()
+            self._waiting.clear()
+            for call in self._calls:
+                call.cancel("shutdown" if self.is_stopping else "session-lost")
+            for timer in (self._shutdown_timer, self._batch_timer, *(call.timer for call in self._calls)):
+                if timer:
+                    timer.cancel()
+        if tasks := [call.task for call in self._calls if call.task]:
+            await asyncio.wait(tasks, timeout=CLEANUP_SECS)
+        self._pool.close()
+        return error

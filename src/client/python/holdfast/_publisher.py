@@ -1,169 +1,202 @@
-"""Stores every publish until its reply arrives, and resends the unconfirmed publishes in order after each login.
+"""Publishes to one queue or topic.
 
-The producer id and the sequence numbers let the server recognize a publish that it has already stored.
+The publisher stores every publish until its reply arrives, and resends the unconfirmed publishes in order after each
+login. The producer id and the sequence numbers let the server recognize a publish that it has already stored.
 """
 
 import asyncio
-from base64 import b64encode
+import math
 from collections import OrderedDict
+from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Literal, TypedDict
 
-from ._connection import Code, Connection, Frame, HoldfastError, Reconnector, Options, check, to_json
+from ._connection import Connection, Frame, to_json
+from ._errors import Code, HoldfastError, PublishManyError, check
+from ._options import to_seconds
+from ._outgoing import Body, Outgoing, PublishOptions, to_frame
+from ._reconnector import Cluster, Reconnector
+from ._tracing import trace_publish
 
-# The minimum and maximum of the queue setting max-ws-msg-len.
-MIN_SIZE_LIMIT = 1024
-MAX_SIZE_LIMIT = 1024 * 1024
-# The number of publishes that the server remembers for each producer.
-MAX_IN_FLIGHT = 4096
+MAX_IN_FLIGHT = 4096  # the number of publishes that the server remembers for each producer
 OUTCOME_FORGOTTEN = 219
 UNCERTAIN_REASON = "the message may or may not be stored: the server can no longer check a retry"
-WIRE_NAMES = {"key": "publisherkey"}
-
-
-class PublishOptions(TypedDict, total=False):
-    key: str | None
-    attributes: dict[str, str]
-    traceparent: str | None
-    delay: int
-    ttl: int
-    durability: Literal[0, 1, 2]
-    priority: int
-    dedupid: str
-    kind: str
-    topic: str
-
-
-def encode(body: str | bytes, options: PublishOptions, seq: int, replied_seq: int) -> str:
-    unknown = options.keys() - PublishOptions.__optional_keys__
-    check(not unknown, f"unknown publish option: {', '.join(unknown)}")
-    check(isinstance(body, str | bytes), "the body must be str or bytes")
-    frame: Frame = {"body": body} if isinstance(body, str) else {"body": b64encode(body).decode(), "type": 2}
-    frame.update((WIRE_NAMES.get(name, name), value) for name, value in options.items() if value is not None)
-    if traceparent := frame.pop("traceparent", None):
-        frame["attributes"] = {**frame.get("attributes", {}), "traceparent": traceparent}
-    if frame.get("durability") != 0:
-        frame.update(producerseq=seq, producerack=replied_seq)
-    return to_json(frame)
 
 
 @dataclass(eq=False)
-class Entry:
+class _Entry:
     text: str
-    size: int
     result: asyncio.Future[str]
     seq: int
     is_durable: bool
     was_sent: bool = False
+    timer: asyncio.TimerHandle | None = None
+
+    def fail(self, code: int, reason: str) -> None:
+        if not self.result.done():
+            self.result.set_exception(HoldfastError(code, reason))
 
 
 class Publisher:
-    def __init__(self, options: Options, login: Frame) -> None:
-        self._options = options
-        self._login = login
+    def __init__(self, cluster: Cluster, name: str) -> None:
+        self._cluster = cluster
+        self._name = name
+        self._loop = asyncio.get_running_loop()
         self._reconnector: Reconnector | None = None
         self._connection: Connection | None = None
-        self._pending: dict[Entry, None] = {}  # _pending and _unsent are used as ordered sets
-        self._unsent: OrderedDict[Entry, None] = OrderedDict()
-        self._finished = asyncio.Event()
+        self._pending: dict[_Entry, None] = {}  # _pending and _unsent are used as ordered sets
+        self._unsent: OrderedDict[_Entry, None] = OrderedDict()
+        self._slots = asyncio.Semaphore(cluster.options.max_pending)  # its waiters continue in order of arrival
+        self._is_idle = asyncio.Event()
+        self._is_idle.set()
+        self._is_closed = False
         self._producer_id = ""
         self._last_seq = 0
         self._replied_seq = 0  # no publish up to this sequence number is sent again
-        # The server closes the connection on an oversize message without identifying the message. A message that is
-        # larger than every message accepted so far is therefore a size probe: nothing is sent after it until its reply
-        # arrives.
-        self._max_accepted_size = MIN_SIZE_LIMIT
-        self._size_probe: Entry | None = None
 
-    def add(self, body: str | bytes, options: PublishOptions) -> asyncio.Future[str]:
-        check(self._login, "login has no publisher credentials")
+    async def submit(self, body: Body, options: PublishOptions, timeout: float | None) -> asyncio.Future[str]:
+        """Waits until fewer than max_pending publishes are unconfirmed, and returns a future for the message id.
+
+        The timeout covers both that wait and the confirmation.
+        """
+        timeout = self._cluster.options.publish_timeout if timeout is None else to_seconds("timeout", timeout)
+        deadline = self._loop.time() + timeout
+        frame = to_frame(body, options)
+        await self._acquire_slot(deadline)
         self._last_seq += 1
-        try:
-            text = encode(body, options, self._last_seq, self._replied_seq)
-            entry = Entry(text, len(text.encode()), asyncio.Future(), self._last_seq, options.get("durability") != 0)
-        except (TypeError, ValueError) as error:
-            raise HoldfastError(Code.INVALID, str(error)) from error
-        check(entry.size <= MAX_SIZE_LIMIT, "the message is longer than 1 MiB", Code.TOO_LARGE)
+        entry = _Entry("", self._loop.create_future(), self._last_seq, frame.get("durability") != 0)
+        trace_publish(self._name, frame, entry.result)
+        if entry.is_durable:
+            frame.update(producerseq=entry.seq, producerack=self._replied_seq)
+        entry.text = to_json(frame)
+        if math.isfinite(deadline):
+            entry.timer = self._loop.call_at(deadline, lambda: entry.fail(*self._timeout_error(entry.was_sent)))
         entry.result.add_done_callback(lambda _: self._forget(entry))
         self._pending[entry] = self._unsent[entry] = None
+        self._is_idle.clear()
         if not self._reconnector:
-            self._reconnector = Reconnector(self._options, self)
-            self._task = asyncio.create_task(self._run(self._reconnector))
+            self._reconnector = Reconnector(self._cluster, self._name, self)
+            self._reconnector.done.add_done_callback(self._on_stopped)
         self._send()
         return entry.result
 
-    async def wait(self, *, for_all: bool) -> None:
-        """Waits until all publishes are complete if for_all is set, or else until fewer than max_pending remain."""
-        while len(self._pending) >= (1 if for_all else self._options.max_pending):
-            self._finished.clear()
-            await self._finished.wait()
+    async def publish_many(
+        self, messages: Iterable[Body | Outgoing], options: PublishOptions, timeout: float | None
+    ) -> list[str]:
+        """Publishes the messages in order. After the first timeout, the messages that are left fail without a wait."""
+        outcomes: list[asyncio.Future[str] | HoldfastError] = []
+        has_timed_out = False
 
-    async def stop(self) -> None:
-        if self._reconnector:
-            self._reconnector.stop()
-            await self._task
+        def observe(result: asyncio.Future[str]) -> None:
+            nonlocal has_timed_out
+            error = None if result.cancelled() else result.exception()
+            has_timed_out |= isinstance(error, HoldfastError) and error.code == Code.TIMEOUT
+
+        try:
+            for message in messages:
+                own = message if isinstance(message, Outgoing) else Outgoing(message)
+                try:
+                    check(not has_timed_out, "the message was not sent, because an earlier one timed out", Code.TIMEOUT)
+                    result = await self.submit(own.body, {**options, **own.options}, timeout)
+                    result.add_done_callback(observe)
+                    outcomes.append(result)
+                except HoldfastError as error:
+                    has_timed_out |= error.code == Code.TIMEOUT
+                    outcomes.append(error)
+            results = [await _result_or_error(outcome) for outcome in outcomes]
+        finally:
+            for outcome in outcomes:
+                if isinstance(outcome, asyncio.Future) and not outcome.done():
+                    outcome.cancel()
+        ids = [result for result in results if isinstance(result, str)]
+        if len(ids) < len(results):
+            raise PublishManyError(results)
+        return ids
+
+    async def close(self, deadline: float) -> HoldfastError | None:
+        """Waits for the pending publishes until the deadline, and disconnects. Returns an error if some are left."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(deadline):
+                while self._pending:
+                    await self._is_idle.wait()
+                    await asyncio.sleep(0)  # a publish that waited for a slot joins _pending now
+        self._is_closed = True
+        unconfirmed = len(self._pending)
+        if reconnector := self._reconnector:
+            reconnector.stop()
+            await reconnector.done
+        if unconfirmed:
+            return HoldfastError(Code.TIMEOUT, f"closed with {unconfirmed} unconfirmed messages for {self._name!r}")
+        return None
 
     def login(self) -> Frame:
-        return {**self._login, "producerid": self._producer_id}
+        return {"role": "publisher", "queuetype": "distribute", "extended": True, "producerid": self._producer_id}
 
     def logged_in(self, connection: Connection, reply: Frame) -> None:
         if reply["producerid"] != self._producer_id:
             for entry in self._pending:
-                if entry.was_sent and entry.is_durable and not entry.result.done():
-                    entry.result.set_exception(HoldfastError(Code.UNCERTAIN, UNCERTAIN_REASON))
+                if entry.was_sent and entry.is_durable:
+                    entry.fail(Code.UNCERTAIN, UNCERTAIN_REASON)
         self._producer_id = reply["producerid"]
         self._connection = connection
         self._send()
 
     def lost(self, error: HoldfastError) -> None:
-        if error.code == Code.TOO_LARGE:
-            self._max_accepted_size = MIN_SIZE_LIMIT
-            # If no probe was pending, the limit has been lowered. Probes on the next connection will find the new
-            # limit.
-            if self._size_probe:
-                self._fail(error, from_size=self._size_probe.size)
-        self._connection = self._size_probe = None
+        self._connection = None
         self._unsent = OrderedDict(self._pending)
 
-    async def _run(self, reconnector: Reconnector) -> None:
-        error = await reconnector.run()
+    async def _acquire_slot(self, deadline: float) -> None:
+        try:
+            async with asyncio.timeout_at(deadline if self._slots.locked() else None):
+                await self._slots.acquire()
+        except TimeoutError:
+            raise HoldfastError(*self._timeout_error(was_sent=False)) from None
+        if self._is_closed:
+            self._slots.release()
+            raise HoldfastError(Code.CLOSED, "the client is closed")
+
+    def _timeout_error(self, was_sent: bool) -> tuple[int, str]:
+        outcome = "may or may not be stored" if was_sent else "was not sent"
+        cause = self._reconnector.last_reason if self._reconnector and not self._connection else "no reply"
+        return Code.TIMEOUT, f"the publish to {self._name!r} timed out, and the message {outcome}: {cause}"
+
+    def _on_stopped(self, done: asyncio.Task[HoldfastError | None]) -> None:
         self._reconnector = None  # the next publish reconnects
-        self._fail(error or HoldfastError(Code.CLOSED, "closed before the message was confirmed"))
+        error = None if done.cancelled() else done.result()
+        error = error or HoldfastError(Code.CLOSED, "the client was closed before the message was confirmed")
+        for entry in self._pending:
+            entry.fail(error.code, error.reason)
 
     def _send(self) -> None:
-        while self._connection and self._unsent and not self._size_probe:
-            if len(self._pending) - len(self._unsent) >= min(self._options.max_pending, MAX_IN_FLIGHT):
-                return
+        while self._connection and self._unsent and len(self._pending) - len(self._unsent) < MAX_IN_FLIGHT:
             entry, _ = self._unsent.popitem(last=False)
-            if entry.result.done():
-                continue
-            entry.was_sent = True
-            if entry.size > self._max_accepted_size:
-                self._size_probe = entry
-            self._connection.request(entry.text, partial(self._on_reply, entry))
+            if not entry.result.done():
+                entry.was_sent = True
+                self._connection.request(entry.text, partial(self._on_reply, entry))
 
-    def _on_reply(self, entry: Entry, reply: Frame) -> None:
-        self._max_accepted_size = max(self._max_accepted_size, entry.size)
+    def _on_reply(self, entry: _Entry, reply: Frame) -> None:
         self._replied_seq = entry.seq
-        if entry is self._size_probe:
-            self._size_probe = None
-        if entry.result.done():  # cancelled
-            self._send()
-        elif reply.get("code") == OUTCOME_FORGOTTEN:
-            entry.result.set_exception(HoldfastError(Code.UNCERTAIN, UNCERTAIN_REASON))
+        if reply.get("code") == OUTCOME_FORGOTTEN:
+            entry.fail(Code.UNCERTAIN, UNCERTAIN_REASON)
         elif "code" in reply:
-            entry.result.set_exception(HoldfastError(reply["code"], reply["reason"]))
-        else:
+            entry.fail(reply["code"], reply["reason"])
+        elif not entry.result.done():
             entry.result.set_result(reply["id"])
 
-    def _fail(self, error: HoldfastError, from_size: int = 0) -> None:
-        for entry in self._pending:
-            if entry.size >= from_size and not entry.result.done():
-                entry.result.set_exception(error)
-
-    def _forget(self, entry: Entry) -> None:
+    def _forget(self, entry: _Entry) -> None:
+        if entry.timer:
+            entry.timer.cancel()
         del self._pending[entry]
         self._unsent.pop(entry, None)
-        self._finished.set()
+        self._slots.release()
+        if not self._pending:
+            self._is_idle.set()
         self._send()
+
+
+async def _result_or_error(outcome: asyncio.Future[str] | HoldfastError) -> str | HoldfastError:
+    try:
+        return outcome if isinstance(outcome, HoldfastError) else await outcome
+    except HoldfastError as error:
+        return error

@@ -1,0 +1,348 @@
+"""The asyncio API. The synchronous API runs these classes on an event loop in a background thread."""
+
+import asyncio
+import os
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, Self, Unpack
+
+from . import _control
+from ._consumer import ConsumerOptions, Dispatcher
+from ._control import Setting
+from ._errors import Code, HoldfastError, UsageError, check
+from ._message import Message
+from ._options import ClientOptions, Options, logger, read_options, to_seconds
+from ._outgoing import Body, Outgoing, PublishOptions
+from ._publisher import Publisher
+from ._reconnector import Cluster
+from ._signals import stop_on_signals
+from ._threads import call_on_loop
+
+
+def check_name(name: str) -> str:
+    check(isinstance(name, str) and name, f"a queue or topic needs a name, not {name!r}")
+    return name
+
+
+def check_not_in_handler(dispatchers: Iterable[Dispatcher]) -> None:
+    if any(dispatcher.is_called_by_handler() for dispatcher in list(dispatchers)):
+        raise UsageError(
+            "a handler cannot wait for its own consumer to end, because the consumer waits for the handler: "
+            "call client.stop() instead"
+        )
+
+
+class AsyncConsumer:
+    """A running consumer, as returned by AsyncQueue.consume()."""
+
+    def __init__(self, client: "AsyncClient", dispatcher: Dispatcher) -> None:
+        self._client = client
+        self._dispatcher = dispatcher
+
+    async def stop(self, grace_period: float | None = None) -> None:
+        """Shuts down this consumer as AsyncClient.close() does, and leaves the client open."""
+        self._client._check_loop()
+        check_not_in_handler([self._dispatcher])
+        self._dispatcher.stop(self._client._grace_period(grace_period))
+        await self.wait()
+
+    async def wait(self) -> None:
+        """Waits until the consumer has ended. Raises HoldfastError if it failed, for example on a deleted queue."""
+        self._client._check_loop()
+        check_not_in_handler([self._dispatcher])
+        if error := await asyncio.shield(self._dispatcher.done):
+            raise error
+
+
+class AsyncTopic:
+    """A handle for publishing to a topic. Creating a handle costs nothing, and it needs no closing."""
+
+    def __init__(self, client: "AsyncClient", name: str) -> None:
+        self.name = check_name(name)
+        self._client = client
+
+    def __repr__(self) -> str:
+        return f"<holdfast.{type(self).__name__} {self.name!r}>"
+
+    async def publish(self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]) -> str:
+        """Publishes a message, and returns its id when the cluster has confirmed it.
+
+        A dict or a list is sent as JSON. PublishOptions describes the options. timeout overrides the client's
+        publish_timeout. Raises HoldfastError on failure. After a timeout or a cancellation, the message may or may not
+        be stored.
+        """
+        return await (await self.submit(body, timeout=timeout, **options))
+
+    async def submit(
+        self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]
+    ) -> asyncio.Future[str]:
+        """Starts a publish, and returns a future for the message id.
+
+        Waits only while max_pending publishes are unconfirmed. Messages are stored in the order of the calls.
+        """
+        return await self._client._publisher(self.name).submit(body, options, timeout)
+
+    async def publish_many(
+        self, messages: Iterable[Body | Outgoing], *, timeout: float | None = None, **options: Unpack[PublishOptions]
+    ) -> list[str]:
+        """Publishes the messages in order without waiting for each confirmation, and returns their ids.
+
+        The options and the timeout apply to each message. The call is not atomic. If any message fails, it raises
+        PublishManyError, which has the outcome of every message.
+        """
+        check(not isinstance(messages, str | bytes | dict), "publish_many needs a list of messages, not one message")
+        return await self._client._publisher(self.name).publish_many(messages, options, timeout)
+
+
+class AsyncQueue(AsyncTopic):
+    """A handle for a queue or a subscription. Creating a handle costs nothing, and it needs no closing."""
+
+    async def consume(
+        self,
+        handler: Callable[[Message], object],
+        *,
+        concurrency: int = 1,
+        timeout: float | None = None,
+        manual_ack: bool = False,
+    ) -> AsyncConsumer:
+        """Starts to call the handler for each message, and returns when the consumer has logged in.
+
+        If the handler returns, the message is acknowledged. If it raises an exception, the exception is logged and the
+        message is retried with the queue's back-off. It can also raise Retry or Reject. An async handler runs as a
+        task, and a plain function runs in a thread.
+
+        concurrency  The maximum number of handlers that run at the same time.
+        timeout      The time after which a handler is cancelled and its message is retried. The default is unlimited.
+        manual_ack   If True, returning does not acknowledge. The message occupies its slot until the application calls
+                     its ack(), retry() or reject(), or until the timeout ends.
+        """
+        return await self._client._consume(self.name, ConsumerOptions(handler, concurrency, timeout, manual_ack))
+
+    async def consume_batch(
+        self,
+        handler: Callable[[list[Message]], object],
+        *,
+        max_size: int = 100,
+        max_wait: float = 1,
+        concurrency: int = 1,
+        timeout: float | None = None,
+        manual_ack: bool = False,
+    ) -> AsyncConsumer:
+        """Starts a consumer whose handler receives lists of messages. The other arguments are those of consume().
+
+        A batch starts when it has max_size messages, or when its first message has waited for max_wait seconds. The
+        handler's result applies to the messages that it has not settled individually. The product of concurrency and
+        max_size must not exceed the queue's max-subscriber-capacity.
+        """
+        options = ConsumerOptions(handler, concurrency, timeout, manual_ack, True, max_size, max_wait)
+        return await self._client._consume(self.name, options)
+
+    async def info(self) -> dict[str, Any]:
+        """Returns the counters and settings that `holdfastctl queue show --json` prints."""
+        request = {"cmd": "queue show", "name": self.name}
+        return await _control.request(self._client._open_cluster(), f"show the queue {self.name!r}", request)
+
+
+class AsyncClient:
+    """A client for asyncio. It belongs to the event loop and the process that first use it.
+
+    urls is a list or a comma-separated string of wss://HOST:PORT addresses. The default is $HOLDFAST_URL. ClientOptions
+    describes the other arguments. The constructor does not connect. `async with` calls connect() and close().
+    """
+
+    def __init__(self, urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
+        self._initialize(read_options(urls, options))
+
+    @classmethod
+    def _from_options(cls, options: Options) -> Self:
+        client = cls.__new__(cls)
+        client._initialize(options)
+        return client
+
+    def _initialize(self, options: Options) -> None:
+        self._cluster = Cluster(options)
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._pid = os.getpid()
+        self._publishers: dict[str, Publisher] = {}
+        self._dispatchers: set[Dispatcher] = set()
+        self._failure: HoldfastError | None = None  # the error of the first consumer that ended by itself
+        self._should_end = asyncio.Event()  # set when a consumer fails or the shutdown starts
+        self._closing: asyncio.Task[HoldfastError | None] | None = None
+        self._is_closed = False  # False during the grace period, in which handlers may still publish
+        self._has_reported_close = False
+
+    async def connect(self) -> None:
+        """Verifies the addresses, the certificate and the access key. Raises HoldfastError on failure."""
+        await _control.request(self._open_cluster(), "connect")
+
+    def queue(self, name: str) -> AsyncQueue:
+        """Returns a handle for an existing queue or subscription, without contacting the server."""
+        return AsyncQueue(self, name)
+
+    def topic(self, name: str) -> AsyncTopic:
+        """Returns a handle for an existing topic, without contacting the server."""
+        return AsyncTopic(self, name)
+
+    async def declare_queue(
+        self, name: str, settings: Mapping[str, Setting] | None = None, /, **more_settings: Setting
+    ) -> AsyncQueue:
+        """Creates the queue if it does not exist, and returns a handle for it.
+
+        The settings are those of holdfastctl(8), as a mapping or as keywords such as max_retries=5. An existing queue
+        is never changed. If its settings differ, the library logs a warning.
+        """
+        await _control.declare(self._open_cluster(), "queue", name, {**(settings or {}), **more_settings})
+        return self.queue(name)
+
+    async def declare_topic(
+        self, name: str, settings: Mapping[str, Setting] | None = None, /, **more_settings: Setting
+    ) -> AsyncTopic:
+        """Creates the topic if it does not exist, and returns a handle for it. See declare_queue()."""
+        await _control.declare(self._open_cluster(), "topic", name, {**(settings or {}), **more_settings})
+        return self.topic(name)
+
+    async def declare_subscription(
+        self,
+        name: str,
+        settings: Mapping[str, Setting] | None = None,
+        /,
+        *,
+        topic: str,
+        kinds: str | Sequence[str] = (),
+        prefix: str | None = None,
+        **more_settings: Setting,
+    ) -> AsyncQueue:
+        """Creates a subscription of the topic if it does not exist, and returns a handle for it. See declare_queue().
+
+        kinds and prefix restrict the subscription to messages with one of these kinds and with this subject prefix.
+        """
+        fields = {"topic": topic, "kinds": kinds if isinstance(kinds, str) else ",".join(kinds), "prefix": prefix}
+        all_settings = {**(settings or {}), **more_settings}
+        await _control.declare(self._open_cluster(), "subscription", name, all_settings, **fields)
+        return self.queue(name)
+
+    async def run(self, *, handle_signals: bool = True) -> None:
+        """Waits for SIGINT, SIGTERM, stop() or the failure of a consumer, and then closes the client.
+
+        A second signal ends the grace period. Signals are handled only in the main thread. Raises HoldfastError if a
+        consumer failed or if close() fails. If the call is cancelled, it still closes the client.
+        """
+        self._check_loop()
+        check_not_in_handler(self._dispatchers)
+        if handle_signals:
+            with stop_on_signals(self._stop_soon):
+                return await self.run(handle_signals=False)
+        if not self._dispatchers and not self._should_end.is_set():
+            logger.warning("run() was called, but this process has no consumer: call consume() first, after any fork")
+        try:
+            await self._should_end.wait()
+        finally:
+            await self.close()
+        if self._failure:
+            raise self._failure
+
+    def stop(self) -> None:
+        """Starts to close the client and returns at once. A handler may call this method, from any thread."""
+        if not self._loop or self._pid != os.getpid():
+            self._check_loop()
+        self._stop_soon(False)
+
+    async def close(self, grace_period: float | None = None) -> None:
+        """Shuts down the consumers, waits for unconfirmed publishes and disconnects.
+
+        The consumers accept no more messages, and running handlers get the grace period to finish. The remaining
+        handlers are then cancelled, and their messages are requeued. Raises HoldfastError with the code TIMEOUT if acks
+        or publishes are still unconfirmed after the client's close_timeout.
+        """
+        self._check_loop()
+        check_not_in_handler(self._dispatchers)
+        error = await asyncio.shield(self._start_closing(self._grace_period(grace_period)))
+        if error and not self._has_reported_close:
+            self._has_reported_close = True
+            raise error
+
+    async def __aenter__(self) -> Self:
+        await self.connect()
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+    def _check_loop(self) -> None:
+        """Binds the client to the running loop at the first call. Raises UsageError for any other loop or process."""
+        loop = asyncio.get_running_loop()
+        if not self._loop:
+            if self._pid != os.getpid():
+                self._initialize(self._cluster.options)
+            self._loop = loop
+        elif self._pid != os.getpid():
+            raise UsageError(
+                "this AsyncClient was used in the parent process: create a new one after the fork, "
+                "or use holdfast.Client, which is fork-safe"
+            )
+        elif loop is not self._loop:
+            raise UsageError(
+                "this AsyncClient belongs to another event loop: create one client for each loop, "
+                "or use holdfast.Client, which works in every thread"
+            )
+
+    def _open_cluster(self) -> Cluster:
+        self._check_loop()
+        check(not self._is_closed, "the client is closed", Code.CLOSED)
+        return self._cluster
+
+    def _grace_period(self, given: float | None) -> float:
+        return self._cluster.options.grace_period if given is None else to_seconds("grace_period", given)
+
+    def _publisher(self, name: str) -> Publisher:
+        cluster = self._open_cluster()
+        if name not in self._publishers:
+            self._publishers[name] = Publisher(cluster, name)
+        return self._publishers[name]
+
+    async def _consume(self, name: str, options: ConsumerOptions) -> AsyncConsumer:
+        cluster = self._open_cluster()
+        check(not self._closing, "the client is closing", Code.CLOSED)
+        dispatcher = Dispatcher(cluster, name, options)
+        self._dispatchers.add(dispatcher)
+        dispatcher.done.add_done_callback(lambda _: self._on_consumer_ended(dispatcher))
+        await dispatcher.wait_until_started()
+        return AsyncConsumer(self, dispatcher)
+
+    def _on_consumer_ended(self, dispatcher: Dispatcher) -> None:
+        self._dispatchers.remove(dispatcher)
+        error = None if dispatcher.done.cancelled() else dispatcher.done.result()
+        # consume() reports a failure to start, and stop() or close() reports a failure to stop.
+        if error and dispatcher.has_started and not dispatcher.is_stopping:
+            logger.error("the consumer of %r has ended: %s", dispatcher.queue, error)
+            self._failure = self._failure or error
+            self._should_end.set()
+
+    def _stop_soon(self, skip_grace_period: bool) -> None:
+        assert self._loop
+        call_on_loop(self._loop, lambda: self._start_closing(self._grace_period(0 if skip_grace_period else None)))
+
+    def _start_closing(self, grace_period: float) -> asyncio.Task[HoldfastError | None]:
+        for dispatcher in self._dispatchers:
+            dispatcher.stop(grace_period)
+        self._should_end.set()
+        self._closing = self._closing or asyncio.create_task(self._close())
+        return self._closing
+
+    async def _close(self) -> HoldfastError | None:
+        dispatchers = list(self._dispatchers)
+        errors = await asyncio.gather(*(dispatcher.done for dispatcher in dispatchers))
+        self._is_closed = True
+        # The acks and the publishes share one close timeout, which starts when the last consumer stops waiting
+        # for its handlers.
+        now = asyncio.get_running_loop().time()
+        start = max((dispatcher.gave_up_at or now for dispatcher in dispatchers), default=now)
+        deadline = start + self._cluster.options.close_timeout
+        errors += await asyncio.gather(*(publisher.close(deadline) for publisher in self._publishers.values()))
+        return next(filter(None, errors), None)
+
+
+async def connect_async(urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> AsyncClient:
+    """Creates an AsyncClient and verifies the addresses, the certificate and the access key."""
+    client = AsyncClient(urls, **options)
+    await client.connect()
+    return client

@@ -1,0 +1,155 @@
+"""The thread that runs an AsyncClient for the synchronous API, and its behaviour at a fork and at exit.
+
+A child process has none of its parent's threads, so it starts its own. The objects of the parent remain in the child's
+memory, and the child never uses them. These measures keep the two processes independent:
+
+- The event loop uses poll(), which has no state in the kernel. An epoll instance would be shared with the child.
+- A fork waits until the thread is in poll(), so that the child inherits no lock that the thread held in OpenSSL.
+- The child drops its references to the parent's sockets (see _connection.py).
+"""
+
+import asyncio
+import atexit
+import concurrent.futures
+import os
+import selectors
+import threading
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+from ._async import AsyncClient, check_not_in_handler
+from ._errors import Code, HoldfastError, UsageError
+from ._options import Options, logger
+from ._threads import call_on_loop
+
+FORK_WAIT_SECS = 1  # bounds the delay of a fork if an async handler blocks the event loop
+LIVENESS_CHECK_SECS = 0.5
+
+T = TypeVar("T")
+
+_running: set["Background"] = set()
+_forking = threading.local()  # its attribute `paused` lists the instances that this thread has paused for a fork
+_fork_count = 0
+
+
+def process_identity() -> tuple[int, int]:
+    """Returns a value that differs from that of every ancestor process.
+
+    The process id covers servers that fork in C without calling Python's hooks. The count covers a reused process id.
+    """
+    return os.getpid(), _fork_count
+
+
+class _Selector(getattr(selectors, "PollSelector", selectors.SelectSelector)):  # type: ignore[misc]
+    """A selector that releases a lock while it waits."""
+
+    def __init__(self, busy: "threading.RLock") -> None:
+        super().__init__()
+        self._busy = busy
+
+    def select(self, timeout: float | None = None) -> object:
+        self._busy.release()
+        try:
+            return super().select(timeout)
+        finally:
+            self._busy.acquire()
+
+
+class Background:
+    def __init__(self, options: Options) -> None:
+        self.client = AsyncClient._from_options(options)
+        self.identity = process_identity()
+        self.busy = threading.RLock()  # held by the thread except while it waits for events
+        self._loop = self.client._loop = asyncio.SelectorEventLoop(_Selector(self.busy))
+        self._should_exit = asyncio.Event()
+        self._thread = threading.Thread(target=self._main, name="holdfast", daemon=True)
+        self._thread.start()
+        _running.add(self)
+
+    def call(self, function: Callable[[AsyncClient], Awaitable[T]]) -> T:
+        """Awaits function(client) on the event loop with the caller's context variables, and returns its result."""
+        self._check_thread()
+
+        async def invoke() -> T:
+            return await function(self.client)
+
+        closed = HoldfastError(Code.CLOSED, "the client is closed")
+        coroutine = invoke()
+        try:
+            future = asyncio.run_coroutine_threadsafe(coroutine, self._loop)
+        except RuntimeError:
+            coroutine.close()
+            raise closed from None
+        try:
+            # A loop that is just ending never completes the future.
+            while not concurrent.futures.wait([future], LIVENESS_CHECK_SECS).done and self._thread.is_alive():
+                pass
+        finally:
+            if not future.done() and not self._loop.is_closed():  # the wait was interrupted, for example by Ctrl-C
+                future.cancel()
+        if not future.done() or future.cancelled():
+            raise closed
+        return future.result()
+
+    def check_can_wait_for_handlers(self) -> None:
+        self._check_thread()
+        check_not_in_handler(self.client._dispatchers)
+
+    def finish(self, function: Callable[[AsyncClient], Awaitable[None]]) -> None:
+        """Calls a function that closes the client, and then ends the thread."""
+        self.check_can_wait_for_handlers()
+        try:
+            self.call(function)
+        except HoldfastError as error:
+            if error.code != Code.CLOSED:  # another thread may have closed the client
+                raise
+        finally:
+            # After an interruption the shutdown continues, and atexit waits for it.
+            if self.client._closing and self.client._closing.done():
+                _running.discard(self)
+                call_on_loop(self._loop, self._should_exit.set)
+                self._thread.join(LIVENESS_CHECK_SECS)
+
+    def _check_thread(self) -> None:
+        if self.identity != process_identity():
+            raise UsageError("this consumer runs in the parent process: start consumers after the fork")
+        if threading.current_thread() is self._thread:
+            raise UsageError(
+                "a blocking call of holdfast.Client from an async handler or a callback would deadlock, because it "
+                "runs on the client's own event loop: use a plain def handler, or use holdfast.AsyncClient"
+            )
+
+    def _main(self) -> None:
+        with self.busy, asyncio.Runner(loop_factory=lambda: self._loop) as runner:
+            runner.run(self._should_exit.wait())
+
+
+@atexit.register
+def _close_at_exit() -> None:
+    own = [background for background in list(_running) if background.identity == process_identity()]
+    for background in own:
+        background.client.stop()  # the grace periods of all clients elapse concurrently
+    for background in own:
+        try:
+            background.finish(AsyncClient.close)
+        except HoldfastError as error:
+            logger.error("closing the client at exit failed: %s", error)
+
+
+def _pause_for_fork() -> None:
+    own = [background for background in list(_running) if background.identity == process_identity()]
+    _forking.paused = [background for background in own if background.busy.acquire(timeout=FORK_WAIT_SECS)]
+
+
+def _resume_in_parent() -> None:
+    for background in vars(_forking).pop("paused", []):
+        background.busy.release()
+
+
+def _count_fork() -> None:
+    global _fork_count
+    _fork_count += 1
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_pause_for_fork, after_in_parent=_resume_in_parent, after_in_child=_count_fork)

@@ -1,0 +1,74 @@
+"""Requests on the control connection, which belongs to no queue.
+
+Each request opens its own connection. Requests are rare, and a process that forks its workers after it has declared its
+queues then has no connection open. All requests are idempotent, so they are repeated after a transient failure.
+"""
+
+import asyncio
+import time
+from collections.abc import Mapping
+
+from ._connection import Connection, Frame, to_json
+from ._errors import Code, HoldfastError
+from ._options import logger
+from ._reconnector import TRANSIENT_CODES, Cluster, Reconnector
+from ._threads import resolve
+
+Setting = int | str
+
+
+class _Request:
+    """The role that logs in and sends one request. Without a request, the login's reply is the result."""
+
+    def __init__(self, text: str | None) -> None:
+        self.reply: asyncio.Future[Frame] = asyncio.Future()
+        self._text = text
+
+    def login(self) -> Frame:
+        return {}
+
+    def logged_in(self, connection: Connection, reply: Frame) -> None:
+        def on_reply(reply: Frame) -> None:
+            if reply.get("code") in TRANSIENT_CODES:
+                connection.end(HoldfastError(reply["code"], reply["reason"]))
+            else:
+                resolve(self.reply, reply)
+
+        if self._text:
+            connection.request(self._text, on_reply)
+        else:
+            resolve(self.reply, reply)
+
+    def lost(self, error: HoldfastError) -> None:
+        pass
+
+
+async def request(cluster: Cluster, action: str, frame: Frame | None = None) -> Frame:
+    """Sends the request and returns its result. action describes the request in error messages."""
+    try:
+        role = _Request(to_json(frame) if frame else None)
+    except (TypeError, ValueError) as cause:
+        raise HoldfastError(Code.INVALID, f"cannot {action}: {cause}") from cause
+    reconnector = Reconnector(cluster, None, role)
+    await reconnector.wait_for(role.reply, action)
+    reconnector.stop()
+    await reconnector.done
+    reply = role.reply.result()
+    if "code" in reply:
+        raise HoldfastError(reply["code"], f"cannot {action}: {reply['reason']}")
+    return dict(reply.get("result", {}))
+
+
+async def declare(cluster: Cluster, kind: str, name: str, settings: Mapping[str, Setting], **fields: object) -> None:
+    """Creates the object if it is missing, and logs a warning if an existing object differs from the request."""
+    frame = {
+        "cmd": f"{kind} declare",
+        "name": name,
+        "settings": {setting.replace("_", "-"): value for setting, value in settings.items()},
+        **{field: value for field, value in fields.items() if value},
+    }
+    result = await request(cluster, f"declare the {kind} {name!r}", frame)
+    cluster.declared_at[name] = time.monotonic()
+    if differences := result.get("differences"):
+        actual = ", ".join(f"{setting}={value}" for setting, value in differences.items())
+        logger.warning("the %s %r already exists with %s, and declaring does not change it", kind, name, actual)

@@ -1,0 +1,140 @@
+"""The options of a client, with their defaults and their validation."""
+
+import logging
+import math
+import os
+import ssl
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from datetime import timedelta
+from pathlib import Path
+from typing import Any, Literal, TypedDict
+from urllib.parse import urlsplit
+
+from ._errors import Code, HoldfastError, check
+
+VERSION = "0.1.0"
+
+logger = logging.getLogger("holdfast")
+
+Duration = float | timedelta
+
+
+@dataclass(frozen=True)
+class Event:
+    """A notification for the on_event callback. queue is None if the event concerns the control connection."""
+
+    type: Literal["connected", "disconnected", "session-lost"]
+    queue: str | None = None
+    url: str | None = None
+    error: HoldfastError | None = None
+
+
+class ClientOptions(TypedDict, total=False):
+    """The keyword arguments of connect(), connect_async(), Client and AsyncClient. A timeout may be math.inf.
+
+    access_key       The access key as ID:SECRET. The default is $HOLDFAST_ACCESS_KEY.
+    ca               The path of a PEM file with the certificate authority to trust. The default is $HOLDFAST_CA, or
+                     else the system's trust store.
+    name             The name under which operators see this client. The default is HOSTNAME:PID.
+    connect_timeout  The time limit for connecting, declaring and starting a consumer. The default is 15.
+    publish_timeout  The default time limit for a publish. The default is 10 for Client and unlimited for AsyncClient.
+    outage_timeout   The length of an outage after which publishes and consumers fail. The default is unlimited.
+    grace_period     The time that running handlers get to finish when a consumer stops. The default is 20.
+    close_timeout    The time that a shutdown then waits for unconfirmed acks and publishes. The default is 10.
+    max_pending      The number of unconfirmed publishes for each queue at which a publish waits. The default is 1000.
+    heartbeat        The interval of the pings that detect a dead connection. The default is 2.
+    on_event         A function that receives each Event. It runs on the client's event loop and must not block.
+    """
+
+    access_key: str | None
+    ca: str | os.PathLike[str] | None
+    name: str | None
+    connect_timeout: float
+    publish_timeout: float
+    outage_timeout: float
+    grace_period: float
+    close_timeout: float
+    max_pending: int
+    heartbeat: float
+    on_event: Callable[[Event], object] | None
+
+
+@dataclass(frozen=True)
+class Options:
+    """The validated options. They are immutable, so a child process can use those of its parent."""
+
+    urls: tuple[str, ...]
+    access_key: str = field(repr=False)
+    ca: str | None = field(repr=False)  # the text of the certificates
+    name: str | None = None
+    connect_timeout: float = 15
+    publish_timeout: float = math.inf
+    outage_timeout: float = math.inf
+    grace_period: float = 20
+    close_timeout: float = 10
+    max_pending: int = 1000
+    heartbeat: float = 2
+    on_event: Callable[[Event], object] | None = None
+
+    def new_tls_context(self) -> ssl.SSLContext:
+        try:
+            return ssl.create_default_context(cadata=self.ca)
+        except (ssl.SSLError, ValueError) as cause:
+            raise HoldfastError(Code.INVALID, f"the CA file has no valid PEM certificate: {cause}") from cause
+
+
+def read_options(urls: str | Sequence[str] | None, given: ClientOptions) -> Options:
+    """Combines the arguments with the environment variables. Raises HoldfastError if the result is invalid."""
+    unknown = given.keys() - ClientOptions.__optional_keys__
+    check(not unknown, f"unknown client option: {', '.join(sorted(unknown))}")
+    access_key = (given.get("access_key") or os.environ.get("HOLDFAST_ACCESS_KEY", "")).strip()
+    addresses = _parse_urls(urls or os.environ.get("HOLDFAST_URL", ""))
+    check(access_key, "no access key: pass access_key or set HOLDFAST_ACCESS_KEY")
+    check(all(access_key.partition(":")), "the access key must have the form ID:SECRET")
+    ca = _read_ca(given.get("ca") or os.environ.get("HOLDFAST_CA"))
+    values: dict[str, Any] = {**given, "urls": addresses, "access_key": access_key, "ca": ca}
+    options = Options(**values)
+    for name in ("connect_timeout", "publish_timeout", "outage_timeout", "max_pending", "heartbeat"):
+        check(to_seconds(name, getattr(options, name)) > 0, f"{name} must be positive")
+    for name in ("grace_period", "close_timeout"):
+        to_seconds(name, getattr(options, name))
+    return options
+
+
+def _parse_urls(urls: str | Sequence[str]) -> tuple[str, ...]:
+    check(urls, "no address: pass the URLs of the nodes or set HOLDFAST_URL")
+    result = tuple(url.strip().rstrip("/") for url in (urls.split(",") if isinstance(urls, str) else urls))
+    for url in result:
+        try:
+            parts = urlsplit(url)
+            is_valid = parts.hostname and parts.port != 0 and url == f"wss://{parts.netloc}" and "@" not in url
+        except ValueError:
+            is_valid = False
+        check(is_valid, f"the address {url!r} must have the form wss://HOST:PORT, without a queue name")
+    return result
+
+
+def _read_ca(path: str | os.PathLike[str] | None) -> str | None:
+    if not path:
+        return None
+    try:
+        text = Path(path).read_text("ascii", "ignore")
+    except OSError as cause:
+        raise HoldfastError(Code.INVALID, f"cannot read the CA file: {cause}") from cause
+    # An empty text would select the system's trust store.
+    check(text, f"the CA file {path} is empty")
+    return text
+
+
+def to_seconds(name: str, value: float) -> float:
+    """Returns the value of the named argument. Raises HoldfastError unless it is a non-negative number."""
+    check(isinstance(value, int | float) and value >= 0, f"{name} must be a non-negative number, not {value!r}")
+    return value
+
+
+def to_whole_seconds(name: str, value: Duration) -> int:
+    """Converts the named argument to the protocol's unit, and rounds it up."""
+    seconds = to_seconds(name, value.total_seconds() if isinstance(value, timedelta) else value)
+    check(math.isfinite(seconds), f"{name} must be finite")
+    return math.ceil(seconds)

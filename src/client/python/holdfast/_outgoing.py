@@ -1,0 +1,91 @@
+"""Converts the body and the options of a publish to a request."""
+
+from base64 import b64encode
+from collections.abc import Mapping
+from typing import Any, Literal, TypedDict, Unpack
+
+from ._connection import Frame, to_json
+from ._errors import Code, HoldfastError, check
+from ._options import Duration, to_whole_seconds
+
+MAX_MESSAGE_BYTES = 1024 * 1024
+# A bound for the other options. It exceeds every limit of the server, which reports the precise rule.
+MAX_OPTION_BYTES = 1024
+TYPE_BINARY = 2
+WIRE_NAMES = {"key": "publisherkey", "dedup_id": "dedupid", "subject": "topic"}
+
+Body = str | bytes | dict[str, Any] | list[Any]
+"""A message body. A dict or a list is sent as JSON, with the attribute content-type: application/json."""
+
+
+class PublishOptions(TypedDict, total=False):
+    """The options of a message. None is the same as omitting an option.
+
+    key          The message key, which a queue with a key-mode uses for ordering or fairness. At most 128 bytes.
+    attributes   Strings that the consumer receives with the body.
+    delay        The time before the first delivery, at most 365 days. The default is the queue's delay-secs.
+    ttl          The time after which the message expires.
+    priority     From 1 (delivered first) to 16. The default is 8.
+    durability   0 (memory), 1 (written by a quorum) or 2 (fsynced). The default is the queue's default-durability.
+    dedup_id     A publish with the same id within the queue's dedup-window-secs stores nothing.
+    kind         A label on which the subscriptions of a topic can filter, such as "article".
+    subject      A path on whose prefix the subscriptions of a topic can filter, such as "news/sport".
+    traceparent  A W3C trace context to send instead of the current one.
+
+    delay and ttl are seconds or a timedelta, and are rounded up to whole seconds.
+    """
+
+    key: str | None
+    attributes: Mapping[str, str] | None
+    delay: Duration | None
+    ttl: Duration | None
+    priority: int | None
+    durability: Literal[0, 1, 2] | None
+    dedup_id: str | None
+    kind: str | None
+    subject: str | None
+    traceparent: str | None
+
+
+class Outgoing:
+    """A message for publish_many() that has its own options. They override the options of the call."""
+
+    def __init__(self, body: Body, **options: Unpack[PublishOptions]) -> None:
+        self.body = body
+        self.options = options
+
+
+def to_frame(body: Body, options: PublishOptions) -> Frame:
+    """Returns the publish request without a sequence number. Raises HoldfastError if the message is invalid."""
+    unknown = options.keys() - PublishOptions.__optional_keys__
+    check(not unknown, f"unknown publish option: {', '.join(sorted(unknown))}")
+    try:
+        return _to_frame(body, options)
+    except (TypeError, ValueError) as cause:
+        raise HoldfastError(Code.INVALID, f"cannot encode the message: {cause}") from cause
+
+
+def _to_frame(body: Body, options: PublishOptions) -> Frame:
+    frame: Frame = {WIRE_NAMES.get(name, name): value for name, value in options.items() if value is not None}
+    attributes = dict(frame.pop("attributes", {}))
+    if traceparent := frame.pop("traceparent", None):
+        attributes["traceparent"] = traceparent
+    for name in frame.keys() & {"delay", "ttl"}:
+        frame[name] = to_whole_seconds(name, frame[name])
+    for name, value in frame.items():
+        check(len(to_json(value).encode()) <= MAX_OPTION_BYTES, f"the option {name} is too long")
+
+    if isinstance(body, dict | list):
+        body = to_json(body)
+        attributes.setdefault("content-type", "application/json")
+    check(isinstance(body, str | bytes), f"the body must be str, bytes, dict or list, not {type(body).__name__}")
+    size = len(body.encode() if isinstance(body, str) else body)
+    for name, value in attributes.items():
+        check(isinstance(name, str) and isinstance(value, str), f"the attribute {name!r} must be a string")
+        size += len(name.encode()) + len(value.encode())
+    check(size <= MAX_MESSAGE_BYTES, f"the message has {size} bytes, and the maximum is 1 MiB", Code.TOO_LARGE)
+
+    frame.update({"body": body} if isinstance(body, str) else {"body": b64encode(body).decode(), "type": TYPE_BINARY})
+    if attributes:
+        frame["attributes"] = attributes
+    return frame

@@ -1,0 +1,189 @@
+"""Keeps a role (a publisher, a consumer session or a control request) logged in.
+
+A Reconnector opens a Connection, logs in and hands the connection to the role. When the connection ends, it tries the
+next address with exponential backoff, until the role stops it or an error occurs that a new connection cannot cure.
+"""
+
+import asyncio
+import contextvars
+import logging
+import math
+import os
+import random
+import socket
+import time
+from typing import Any, Protocol
+from urllib.parse import quote
+
+from ._connection import Connection, Frame, to_json
+from ._errors import Code, HoldfastError
+from ._options import VERSION, Event, Options, logger
+from ._threads import resolve
+
+CONTROL_PATH = "$control"
+MIN_BACKOFF_SECS = 0.1
+MAX_BACKOFF_SECS = 3.0
+STABLE_SECS = 5  # a connection that lasted this long resets the backoff
+WARN_AFTER_SECS = 5  # failed connection attempts are logged as a warning when they have lasted this long
+WARNING_INTERVAL_SECS = 60
+DECLARE_PROPAGATION_SECS = 5  # the time that another node may need to learn of a declared queue
+CANNOT_RESUME = 109
+TOO_MANY_CONNECTIONS = 620
+TRANSIENT_CODES = {CANNOT_RESUME, *range(500, 506), TOO_MANY_CONNECTIONS, Code.CONNECTION}
+
+
+class Cluster:
+    """The state that all connections of one client in one process share."""
+
+    def __init__(self, options: Options) -> None:
+        self.options = options
+        self.tls = options.new_tls_context()
+        self.has_connected = False
+        # Selects the address at which a new Reconnector starts. It follows the last successful login, so that a dead
+        # node delays only one connection.
+        self.first_attempt = random.SystemRandom().randrange(2**16)
+        self.declared_at: dict[str, float] = {}  # time.monotonic() by queue name
+        self.key_id, _, secret = options.access_key.partition(":")
+        self.credentials = {
+            "username": self.key_id,
+            "password": secret,
+            "clientname": options.name or f"{socket.gethostname()}:{os.getpid()}",
+            "clientlibrary": f"holdfast-python/{VERSION}",
+        }
+
+    def emit(self, event: Event) -> None:
+        if self.options.on_event:
+            # The call is deferred, so that the callback can raise an exception or call the library.
+            asyncio.get_running_loop().call_soon(self.options.on_event, event)
+
+
+class Role(Protocol):
+    def login(self) -> Frame:
+        """Returns the fields of the login request other than the credentials."""
+
+    def logged_in(self, connection: Connection, reply: Frame) -> None:
+        """Receives the connection after a successful login."""
+
+    def lost(self, error: HoldfastError) -> None:
+        """Is called when a connection or a connection attempt has ended."""
+
+
+class Reconnector:
+    """Connects to the named queue, or to the control path if the name is None.
+
+    The result of the task `done` is the error that stopped the Reconnector, or None after a normal stop.
+    """
+
+    def __init__(self, cluster: Cluster, queue: str | None, role: Role) -> None:
+        self.last_reason = "no response"
+        self._cluster = cluster
+        self._queue = queue
+        self._role = role
+        self._label = "the cluster" if queue is None else repr(queue)
+        self._loop = asyncio.get_running_loop()
+        self._attempt = cluster.first_attempt
+        self._connection: Connection | None = None
+        self._outage_timer: asyncio.TimerHandle | None = None  # None while the role is logged in
+        self._warn_at = self._loop.time() + WARN_AFTER_SECS
+        self._has_warned = False
+        self._stopped: asyncio.Future[HoldfastError | None] = self._loop.create_future()
+        # The empty context keeps the task from retaining the request or the span of the first caller.
+        self.done = asyncio.create_task(self._run(), context=contextvars.Context())
+
+    def stop(self, error: HoldfastError | None = None) -> None:
+        resolve(self._stopped, error)
+        if self._connection:
+            self._connection.end(HoldfastError(Code.CLOSED, "the client closed the connection"))
+
+    async def wait_for(self, success: asyncio.Future[Any], action: str) -> None:
+        """Waits at most connect_timeout until the future is done. Otherwise, stops and raises HoldfastError."""
+        timeout = self._cluster.options.connect_timeout
+        try:
+            await asyncio.wait([success, self.done], timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+        except asyncio.CancelledError:
+            self.stop()
+            raise
+        if not success.done():
+            self.stop(HoldfastError(Code.TIMEOUT, f"cannot {action} within {timeout:g} s: {self.last_reason}"))
+            raise await self.done or HoldfastError(Code.CLOSED, "the client is closed")
+
+    async def _run(self) -> HoldfastError | None:
+        options, backoff = self._cluster.options, MIN_BACKOFF_SECS
+        path = CONTROL_PATH if self._queue is None else quote(self._queue, safe="")
+        while not self._stopped.done():
+            if not self._outage_timer:
+                self._outage_timer = self._loop.call_later(options.outage_timeout, self._on_outage_timeout)
+            rounds, index = divmod(self._attempt, len(options.urls))
+            began = self._loop.time()
+            connection = self._connection = Connection(options.urls[index], path)
+            error = self._explain(
+                await connection.run(self._cluster.tls, options.heartbeat, rounds + index, self._log_in)
+            )
+            self.last_reason = error.reason
+            if not self._is_transient(error):
+                self.stop(error)
+            self._role.lost(error)
+            if not self._stopped.done():
+                self._report_disconnection(connection, error)
+            if connection.successes > 1 or self._loop.time() - began > STABLE_SECS:
+                backoff = MIN_BACKOFF_SECS
+            await asyncio.wait([self._stopped], timeout=random.SystemRandom().uniform(backoff / 2, backoff))
+            backoff = min(2 * backoff, MAX_BACKOFF_SECS)
+            self._attempt += 1
+        if self._outage_timer:
+            self._outage_timer.cancel()
+        return self._stopped.result()
+
+    def _is_transient(self, error: HoldfastError) -> bool:
+        if error.code == Code.CERTIFICATE:
+            return self._cluster.has_connected  # the outage ends when the operator renews the certificate
+        if error.code == Code.NO_SUCH_QUEUE and self._queue:
+            declared_at = self._cluster.declared_at.get(self._queue, -math.inf)
+            return time.monotonic() < declared_at + DECLARE_PROPAGATION_SECS
+        return error.code in TRANSIENT_CODES
+
+    def _explain(self, error: HoldfastError) -> HoldfastError:
+        """Adds the names that the server's reason lacks."""
+        key = f"the access key {self._cluster.key_id!r}"
+        if error.code == Code.WRONG_LOGIN:
+            reason = f"the server rejected {key}: it does not exist, or the secret is wrong"
+        elif error.code == Code.NOT_PERMITTED and self._queue:
+            reason = f"{key} is not permitted to use {self._label}: {error.reason}"
+        elif error.code == Code.NO_SUCH_QUEUE and self._queue:
+            reason = f"the queue {self._label} does not exist: create it with client.declare_queue({self._label})"
+        else:
+            return error
+        return HoldfastError(error.code, reason)
+
+    def _report_disconnection(self, connection: Connection, error: HoldfastError) -> None:
+        self._cluster.emit(Event("disconnected", self._queue, connection.url, error))
+        if connection.successes and not self._has_warned:
+            self._warn_at = min(self._warn_at, self._loop.time())
+        level = logging.DEBUG
+        if self._loop.time() >= self._warn_at:
+            level, self._has_warned = logging.WARNING, True
+            self._warn_at = self._loop.time() + WARNING_INTERVAL_SECS
+        logger.log(level, "no connection to %s, reconnecting: %s", self._label, error.reason)
+
+    def _log_in(self) -> None:
+        assert self._connection
+        self._connection.request(to_json({**self._cluster.credentials, **self._role.login()}), self._on_login_reply)
+
+    def _on_login_reply(self, reply: Frame) -> None:
+        assert self._connection and self._outage_timer
+        if "code" in reply:
+            self._connection.end(HoldfastError(reply["code"], reply["reason"]))
+            return
+        self._outage_timer.cancel()
+        self._outage_timer = None
+        self._cluster.has_connected = True
+        self._cluster.first_attempt = self._attempt
+        level = logging.INFO if self._has_warned else logging.DEBUG
+        logger.log(level, "connected to %s through %s", self._label, self._connection.url)
+        if self._queue is not None:
+            self._cluster.emit(Event("connected", self._queue, self._connection.url))
+        self._role.logged_in(self._connection, reply)
+
+    def _on_outage_timeout(self) -> None:
+        timeout = self._cluster.options.outage_timeout
+        self.stop(HoldfastError(Code.TIMEOUT, f"no connection to {self._label} for {timeout:g} s: {self.last_reason}"))

@@ -1,0 +1,225 @@
+"""The protocol side of a consumer: deliveries, settlements, capacity and resuming.
+
+The session tracks a message from its delivery until the server confirms its settlement, which is an ack or a nack.
+After a reconnect, the server replays the messages that are still in flight. The session recognizes those duplicates and
+resends the settlements that did not take effect. The consumer that owns the session decides when handlers run.
+"""
+
+import asyncio
+import math
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from typing import Protocol
+
+from ._connection import Connection, Frame, to_json
+from ._errors import HoldfastError
+from ._message import ACK, UNSEEN, CancelReason, Message, parse_delivery
+from ._options import Event, logger
+from ._reconnector import CANNOT_RESUME, Cluster, Reconnector
+from ._threads import resolve
+
+NOT_IN_FLIGHT = 301
+CANNOT_BE_DEAD_LETTER = 305
+RESUME_TIMEOUT_SECS = 5
+REVOCATION_FIELDS = ("deleted", "movedtodlq", "timedout")
+
+
+@dataclass(eq=False)
+class Delivery:
+    message: Message
+    arrived_at: float
+    is_open: bool = True  # the message is in flight to this session and has not been settled
+    on_withdrawn: Callable[[CancelReason], None] | None = None  # set when the message is passed to a handler
+    settlement: Frame | None = None
+    redelivery: Frame | None = None  # a delivery of the same message that arrived after the settlement was sent
+
+    def is_next_attempt(self, frame: Frame) -> bool:
+        """Returns True if the frame results from this delivery's nack, as opposed to a replay after a resume."""
+        settlement = self.settlement or {}
+        is_returned = "retry" in settlement or "requeue" in settlement
+        return is_returned and frame.get("deliveries", 1) > self.message.deliveries
+
+
+class Owner(Protocol):
+    def capacity(self) -> int:
+        """Returns the number of messages that may be in flight now."""
+
+    def delivered(self, delivery: Delivery) -> None:
+        """Receives a new message."""
+
+    def wake(self) -> None:
+        """Asks the owner to call flush() soon, because the state of the session has changed."""
+
+
+class Session:
+    def __init__(self, cluster: Cluster, queue: str, owner: Owner) -> None:
+        self.started: asyncio.Future[None] = asyncio.Future()  # done after the first login
+        self._cluster = cluster
+        self._queue = queue
+        self._owner = owner
+        self._connection: Connection | None = None  # set from the login until the logout or the disconnection
+        self._session_id: str | None = None
+        self._resume_until = 0.0  # if a resume is rejected after this time, the session is abandoned
+        self._deliveries: dict[str, Delivery] = {}
+        self._unsent: list[Delivery] = []  # settled deliveries that wait for flush()
+        self._capacity = 0  # the last value that was sent
+        self._pending_capacity_requests = 0
+        # True while settlements are deferred until the replay shows which of them took effect.
+        self._is_catching_up = False
+        self.reconnector = Reconnector(cluster, queue, self)
+
+    def settle(self, delivery: Delivery, settlement: Frame) -> None:
+        """Records the settlement for the next flush(), unless the delivery is already settled or withdrawn."""
+        if not delivery.is_open:
+            return
+        delivery.is_open = False
+        delivery.settlement = settlement
+        self._unsent.append(delivery)
+        self._owner.wake()
+
+    def flush(self) -> None:
+        """Sends the owner's capacity and then the settlements.
+
+        In the opposite order, the server would replace a settled message whose handler still occupies its slot.
+        """
+        if not self._connection:
+            return
+        if self._owner.capacity() != self._capacity:
+            self._send_capacity()
+        if not self._is_catching_up:
+            unsent, self._unsent = self._unsent, []
+            for delivery in unsent:
+                self._send_settlement(delivery)
+
+    def finish(self) -> None:
+        """Logs out if that is possible now. The owner repeats the call after each wake()."""
+        if not self._connection:
+            if not self._deliveries:
+                self.reconnector.stop()
+        elif not self._pending_capacity_requests:
+            # The server has confirmed capacity 0, so no delivery is in transit that the logout would count as an
+            # attempt.
+            self._connection.request('{"logout":true}', lambda reply: self.reconnector.stop())
+            self._connection = None
+
+    def login(self) -> Frame:
+        self._capacity = self._owner.capacity()
+        resume = {"sessionid": self._session_id, "replay": True} if self._session_id else {}
+        return {"role": "subscriber", "queuetype": "distribute", "extended": True, "capacity": self._capacity, **resume}
+
+    def logged_in(self, connection: Connection, reply: Frame) -> None:
+        self._connection = connection
+        self._resume_until = math.inf if self._session_id else 0
+        self._session_id = reply["sessionid"]
+        connection.on_push = self._on_push
+        connection.keep_alive(reply["settings"]["consumer-timeout-secs"])
+        self._unsent = [delivery for delivery in self._deliveries.values() if delivery.settlement]
+        self._pending_capacity_requests = 0
+        self._is_catching_up = bool(self._unsent)
+        if self._is_catching_up or self._capacity == 0:
+            self._send_capacity()  # its reply marks the end of the replay
+        resolve(self.started)
+        self._owner.wake()
+
+    def lost(self, error: HoldfastError) -> None:
+        self._connection = None
+        for delivery in list(self._deliveries.values()):
+            if not delivery.on_withdrawn:  # no handler has seen the message, and the server will deliver it again
+                self._forget(delivery)
+        if error.code == CANNOT_RESUME:
+            self._on_resume_rejected(error)
+        self._owner.wake()
+
+    def _on_resume_rejected(self, error: HoldfastError) -> None:
+        if not self._resume_until:
+            # The server does not save a session that never received a message, so nothing was lost.
+            self._session_id = None
+            return
+        # The server may not have noticed yet that the old connection is closed, so retry for a while.
+        self._resume_until = min(self._resume_until, time.monotonic() + RESUME_TIMEOUT_SECS)
+        if time.monotonic() <= self._resume_until:
+            return
+        self._session_id = None
+        lost = list(self._deliveries.values())
+        for delivery in lost:
+            self._withdraw(delivery, "session-lost")
+        logger.warning("the session on %r was lost, and its %d messages will be redelivered", self._queue, len(lost))
+        self._cluster.emit(Event("session-lost", self._queue, error=error))
+
+    def _on_push(self, frame: Frame) -> None:
+        if "body" in frame:
+            self._on_delivery(frame)
+        elif cause := next((name for name in REVOCATION_FIELDS if frame.get(name)), None):
+            # If the message is already settled, the reply to its settlement removes it.
+            if (delivery := self._deliveries.get(frame["id"])) and delivery.is_open:
+                logger.warning("the server revoked message %s of %r (%s)", frame["id"], self._queue, cause)
+                self._withdraw(delivery, "revoked")
+                self._owner.wake()
+
+    def _on_delivery(self, frame: Frame) -> None:
+        if not self._connection:  # the logout requeues the message
+            return
+        self._resume_until = math.inf
+        known = self._deliveries.get(frame["id"])
+        if known and not (self._is_catching_up and known.is_next_attempt(frame)):
+            known.redelivery = frame
+        else:
+            delivery = Delivery(parse_delivery(self._queue, frame), asyncio.get_running_loop().time())
+            self._deliveries[frame["id"]] = delivery
+            self._owner.delivered(delivery)
+
+    def _send_capacity(self) -> None:
+        assert self._connection
+        self._capacity = self._owner.capacity()
+        self._pending_capacity_requests += 1
+        self._connection.request(to_json({"capacity": self._capacity}), self._on_capacity_reply)
+
+    def _on_capacity_reply(self, reply: Frame) -> None:
+        self._pending_capacity_requests -= 1
+        self._is_catching_up = False
+        if "code" in reply:
+            self._on_failure(reply)
+        self._owner.wake()
+
+    def _send_settlement(self, delivery: Delivery) -> None:
+        if not self._connection or not self._is_tracked(delivery):
+            return
+        assert delivery.settlement
+        delivery.redelivery = None
+        text = to_json({"id": delivery.message.id, **delivery.settlement})
+        self._connection.request(text, partial(self._on_settlement_reply, delivery))
+        if delivery.settlement is UNSEEN:
+            self._forget(delivery)  # any further delivery of this message needs a handler, even a replay
+
+    def _on_settlement_reply(self, delivery: Delivery, reply: Frame) -> None:
+        code = reply.get("code", 0)
+        if code == CANNOT_BE_DEAD_LETTER:
+            delivery.settlement = ACK
+            self._send_settlement(delivery)
+        elif code not in (0, NOT_IN_FLIGHT):
+            self._on_failure(reply)
+        elif self._is_tracked(delivery):
+            self._forget(delivery)
+            # A delivery that arrived while the settlement was pending is only a replay, unless the server rejected the
+            # settlement or the delivery is the requested retry.
+            if delivery.redelivery and (code == NOT_IN_FLIGHT or delivery.is_next_attempt(delivery.redelivery)):
+                self._on_delivery(delivery.redelivery)
+
+    def _on_failure(self, reply: Frame) -> None:
+        if self._connection:
+            self._connection.end(HoldfastError(reply["code"], reply["reason"]))
+
+    def _is_tracked(self, delivery: Delivery) -> bool:
+        return self._deliveries.get(delivery.message.id) is delivery
+
+    def _withdraw(self, delivery: Delivery, reason: CancelReason) -> None:
+        was_open = delivery.is_open
+        self._forget(delivery)
+        if was_open and delivery.on_withdrawn:
+            delivery.on_withdrawn(reason)
+
+    def _forget(self, delivery: Delivery) -> None:
+        delivery.is_open = False
+        del self._deliveries[delivery.message.id]

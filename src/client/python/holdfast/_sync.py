@@ -1,0 +1,305 @@
+"""The synchronous API. Each method runs the asyncio method of the same name in the client's background thread."""
+
+import asyncio
+import concurrent.futures
+import threading
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import nullcontext, suppress
+from typing import Any, Self, TypeVar, Unpack
+
+from ._async import AsyncClient, AsyncConsumer, check_name, check_not_in_handler
+from ._background import Background, process_identity
+from ._control import Setting
+from ._errors import check
+from ._message import Message
+from ._options import ClientOptions, logger, read_options
+from ._outgoing import Body, Outgoing, PublishOptions
+from ._signals import stop_on_signals
+from ._threads import call_on_loop
+
+# This default is well below the 30 seconds after which gunicorn kills a worker, and well above a failover.
+PUBLISH_TIMEOUT_SECS = 10
+
+T = TypeVar("T")
+
+
+class Consumer:
+    """A running consumer, as returned by Queue.consume(). It exists only in the process that started it."""
+
+    def __init__(self, background: Background, consumer: AsyncConsumer) -> None:
+        self._background = background
+        self._consumer = consumer
+
+    def stop(self, grace_period: float | None = None) -> None:
+        """Shuts down this consumer as Client.close() does, and leaves the client open."""
+        self._wait_for(lambda: self._consumer.stop(grace_period))
+
+    def wait(self) -> None:
+        """Blocks until the consumer has ended. Raises HoldfastError if it failed, for example on a deleted queue."""
+        self._wait_for(self._consumer.wait)
+
+    def _wait_for(self, function: Callable[[], Awaitable[None]]) -> None:
+        dispatcher = self._consumer._dispatcher
+        check_not_in_handler([dispatcher])
+        if not dispatcher.done.done():
+            self._background.call(lambda _: function())
+        elif error := dispatcher.done.result():  # the event loop may have ended
+            raise error
+
+
+class Topic:
+    """A handle for publishing to a topic. It needs no closing, and it works in every thread and after a fork."""
+
+    def __init__(self, client: "Client", name: str) -> None:
+        self.name = check_name(name)
+        self._client = client
+
+    def __repr__(self) -> str:
+        return f"<holdfast.{type(self).__name__} {self.name!r}>"
+
+    def publish(self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]) -> str:
+        """Publishes a message, and returns its id when the cluster has confirmed it.
+
+        A dict or a list is sent as JSON. PublishOptions describes the options. timeout overrides the client's
+        publish_timeout, which is 10 seconds by default. Raises HoldfastError on failure. After a timeout, the message
+        may or may not be stored.
+        """
+        return self._client._call(lambda client: client.topic(self.name).publish(body, timeout=timeout, **options))
+
+    def submit(
+        self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]
+    ) -> concurrent.futures.Future[str]:
+        """Starts a publish, and returns a future for the message id. A failure is also logged.
+
+        Blocks only while max_pending publishes are unconfirmed. Messages are stored in the order of the calls. The
+        future's callbacks run on the client's event loop and must not block.
+        """
+
+        async def start(client: AsyncClient) -> concurrent.futures.Future[str]:
+            return _to_thread_future(self.name, await client.topic(self.name).submit(body, timeout=timeout, **options))
+
+        return self._client._call(start)
+
+    def publish_many(
+        self, messages: Iterable[Body | Outgoing], *, timeout: float | None = None, **options: Unpack[PublishOptions]
+    ) -> list[str]:
+        """Publishes the messages in order without waiting for each confirmation, and returns their ids.
+
+        The options and the timeout apply to each message. The call is not atomic. If any message fails, it raises
+        PublishManyError, which has the outcome of every message.
+        """
+        check(not isinstance(messages, str | bytes | dict), "publish_many needs a list of messages, not one message")
+        # The iteration happens in the caller's thread, because it may block or use that thread's database connection.
+        items = list(messages)
+        return self._client._call(
+            lambda client: client.topic(self.name).publish_many(items, timeout=timeout, **options)
+        )
+
+
+class Queue(Topic):
+    """A handle for a queue or a subscription. It needs no closing, and it works in every thread and after a fork."""
+
+    def consume(
+        self,
+        handler: Callable[[Message], object],
+        *,
+        concurrency: int = 1,
+        timeout: float | None = None,
+        manual_ack: bool = False,
+    ) -> Consumer:
+        """Starts to call the handler for each message in a thread pool, and returns when the consumer has logged in.
+
+        If the handler returns, the message is acknowledged. If it raises an exception, the exception is logged and the
+        message is retried with the queue's back-off. It can also raise Retry or Reject. A worker process starts all its
+        consumers and then calls Client.run().
+
+        concurrency  The maximum number of handlers that run at the same time.
+        timeout      The time after which message.cancelled becomes True and the message is retried. The default is
+                     unlimited.
+        manual_ack   If True, returning does not acknowledge. The message occupies its slot until the application calls
+                     its ack(), retry() or reject(), or until the timeout ends.
+        """
+        return self._start(
+            lambda client: client.queue(self.name).consume(
+                handler, concurrency=concurrency, timeout=timeout, manual_ack=manual_ack
+            )
+        )
+
+    def consume_batch(
+        self,
+        handler: Callable[[list[Message]], object],
+        *,
+        max_size: int = 100,
+        max_wait: float = 1,
+        concurrency: int = 1,
+        timeout: float | None = None,
+        manual_ack: bool = False,
+    ) -> Consumer:
+        """Starts a consumer whose handler receives lists of messages. The other arguments are those of consume().
+
+        A batch starts when it has max_size messages, or when its first message has waited for max_wait seconds. The
+        handler's result applies to the messages that it has not settled individually. The product of concurrency and
+        max_size must not exceed the queue's max-subscriber-capacity.
+        """
+        return self._start(
+            lambda client: client.queue(self.name).consume_batch(
+                handler,
+                max_size=max_size,
+                max_wait=max_wait,
+                concurrency=concurrency,
+                timeout=timeout,
+                manual_ack=manual_ack,
+            )
+        )
+
+    def info(self) -> dict[str, Any]:
+        """Returns the counters and settings that `holdfastctl queue show --json` prints."""
+        return self._client._call(lambda client: client.queue(self.name).info())
+
+    def _start(self, function: Callable[[AsyncClient], Awaitable[AsyncConsumer]]) -> Consumer:
+        background = self._client._background()
+        return Consumer(background, background.call(function))
+
+
+class _ProcessState:
+    """The part of a Client that each process has for itself."""
+
+    def __init__(self) -> None:
+        self.lock = threading.RLock()  # reentrant, because a signal handler may call the client
+        self.background: Background | None = None
+
+
+class Client:
+    """A synchronous client. All threads of a process can share it, and it keeps working in a forked child process.
+
+    urls is a list or a comma-separated string of wss://HOST:PORT addresses. The default is $HOLDFAST_URL. ClientOptions
+    describes the other arguments. The constructor does not connect, so a module can create a client at import time even
+    during an outage. Leaving a `with` block closes the client, and so does the normal exit of the interpreter.
+    """
+
+    def __init__(self, urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
+        options.setdefault("publish_timeout", PUBLISH_TIMEOUT_SECS)
+        self._options = read_options(urls, options)
+        self._states: dict[tuple[int, int], _ProcessState] = {}  # by process_identity()
+
+    def connect(self) -> None:
+        """Verifies the addresses, the certificate and the access key. Raises HoldfastError on failure."""
+        self._call(AsyncClient.connect)
+
+    def queue(self, name: str) -> Queue:
+        """Returns a handle for an existing queue or subscription, without contacting the server."""
+        return Queue(self, name)
+
+    def topic(self, name: str) -> Topic:
+        """Returns a handle for an existing topic, without contacting the server."""
+        return Topic(self, name)
+
+    def declare_queue(
+        self, name: str, settings: Mapping[str, Setting] | None = None, /, **more_settings: Setting
+    ) -> Queue:
+        """Creates the queue if it does not exist, and returns a handle for it.
+
+        The settings are those of holdfastctl(8), as a mapping or as keywords such as max_retries=5. An existing queue
+        is never changed. If its settings differ, the library logs a warning.
+        """
+        self._call(lambda client: client.declare_queue(name, settings, **more_settings))
+        return self.queue(name)
+
+    def declare_topic(
+        self, name: str, settings: Mapping[str, Setting] | None = None, /, **more_settings: Setting
+    ) -> Topic:
+        """Creates the topic if it does not exist, and returns a handle for it. See declare_queue()."""
+        self._call(lambda client: client.declare_topic(name, settings, **more_settings))
+        return self.topic(name)
+
+    def declare_subscription(
+        self,
+        name: str,
+        settings: Mapping[str, Setting] | None = None,
+        /,
+        *,
+        topic: str,
+        kinds: str | Sequence[str] = (),
+        prefix: str | None = None,
+        **more_settings: Setting,
+    ) -> Queue:
+        """Creates a subscription of the topic if it does not exist, and returns a handle for it. See declare_queue().
+
+        kinds and prefix restrict the subscription to messages with one of these kinds and with this subject prefix.
+        """
+        all_settings = {**(settings or {}), **more_settings}
+        self._call(
+            lambda client: client.declare_subscription(name, all_settings, topic=topic, kinds=kinds, prefix=prefix)
+        )
+        return self.queue(name)
+
+    def run(self, *, handle_signals: bool = True) -> None:
+        """Blocks until SIGINT, SIGTERM, stop() or the failure of a consumer, and then closes the client.
+
+        A second signal ends the grace period. Signals are handled only in the main thread. Raises HoldfastError if a
+        consumer failed or if close() fails.
+        """
+        background = self._background()
+        with stop_on_signals(background.client._stop_soon) if handle_signals else nullcontext():
+            background.finish(lambda client: client.run(handle_signals=False))
+
+    def stop(self) -> None:
+        """Starts to close the client and returns at once. A handler or a signal handler may call this method."""
+        self._background().client.stop()
+
+    def close(self, grace_period: float | None = None) -> None:
+        """Shuts down the consumers, waits for unconfirmed publishes and disconnects. Other processes are unaffected.
+
+        The consumers accept no more messages, and running handlers get the grace period to finish. The remaining
+        handlers are then cancelled, and their messages are requeued. Raises HoldfastError with the code TIMEOUT if acks
+        or publishes are still unconfirmed after the client's close_timeout.
+        """
+        self._background().finish(lambda client: client.close(grace_period))
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def _background(self) -> Background:
+        identity = process_identity()
+        state = self._states.get(identity) or self._states.setdefault(identity, _ProcessState())
+        with state.lock:
+            state.background = state.background or Background(self._options)
+            return state.background
+
+    def _call(self, function: Callable[[AsyncClient], Awaitable[T]]) -> T:
+        return self._background().call(function)
+
+
+def connect(urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> Client:
+    """Creates a Client and verifies the addresses, the certificate and the access key."""
+    client = Client(urls, **options)
+    client._background()  # if this step fails, there is nothing to close
+    try:
+        client.connect()
+    except BaseException:
+        client.close()
+        raise
+    return client
+
+
+def _to_thread_future(name: str, inner: asyncio.Future[str]) -> concurrent.futures.Future[str]:
+    """Returns a thread-safe future with the outcome of a publish. Cancelling it cancels the publish."""
+    outer: concurrent.futures.Future[str] = concurrent.futures.Future()
+
+    def copy_outcome(inner: asyncio.Future[str]) -> None:
+        with suppress(concurrent.futures.InvalidStateError):  # the application has cancelled the future
+            if inner.cancelled():
+                outer.cancel()
+                outer.set_running_or_notify_cancel()  # wakes the callers of concurrent.futures.wait()
+            elif error := inner.exception():
+                logger.warning("a submitted publish to %r failed: %s", name, error)
+                outer.set_exception(error)
+            else:
+                outer.set_result(inner.result())
+
+    inner.add_done_callback(copy_outcome)
+    outer.add_done_callback(lambda _: call_on_loop(inner.get_loop(), inner.cancel) if outer.cancelled() else None)
+    return outer

@@ -1,0 +1,97 @@
+"""OpenTelemetry spans by the messaging semantic conventions. Without OpenTelemetry, these functions do nothing."""
+
+import asyncio
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Any
+
+from ._connection import Frame
+from ._errors import HoldfastError
+from ._message import Message
+from ._options import VERSION
+
+try:
+    from opentelemetry import trace
+    from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
+
+    # The tracer is a proxy until the application sets a provider, so the order of initialization does not matter.
+    _tracer = trace.get_tracer("holdfast", VERSION)
+    _propagator = TraceContextTextMapPropagator()
+    _is_installed = True
+except ImportError:
+    _is_installed = False
+
+
+def _attributes(operation: str, destination: str) -> dict[str, Any]:
+    return {
+        "messaging.system": "holdfast",
+        "messaging.operation.name": operation,
+        "messaging.operation.type": operation,
+        "messaging.destination.name": destination,
+    }
+
+
+def _links(carriers: Sequence[dict[str, str]]) -> "list[trace.Link]":
+    contexts = (trace.get_current_span(_propagator.extract(carrier)).get_span_context() for carrier in carriers)
+    return [trace.Link(context) for context in contexts if context.is_valid]
+
+
+def _record_error(span: "trace.Span", error: BaseException) -> None:
+    span.set_attribute("error.type", str(int(error.code)) if isinstance(error, HoldfastError) else type(error).__name__)
+    span.set_status(trace.Status(trace.StatusCode.ERROR, str(error)))
+    span.record_exception(error)
+
+
+def trace_publish(destination: str, frame: Frame, result: asyncio.Future[str]) -> None:
+    """Starts a span that ends with the result, and adds its context to the frame's attributes.
+
+    If the frame already has a context, it keeps that context, and the span links to it.
+    """
+    if not _is_installed:
+        return
+    carrier = frame.get("attributes", {})
+    has_context = "traceparent" in carrier
+    span = _tracer.start_span(
+        f"send {destination}",
+        kind=trace.SpanKind.CLIENT if has_context else trace.SpanKind.PRODUCER,
+        attributes=_attributes("send", destination),
+        links=_links([carrier]),
+    )
+    if not has_context:
+        _propagator.inject(carrier, trace.set_span_in_context(span))
+        if carrier:
+            frame["attributes"] = carrier
+
+    def end(result: asyncio.Future[str]) -> None:
+        if error := asyncio.CancelledError() if result.cancelled() else result.exception():
+            _record_error(span, error)
+        else:
+            span.set_attribute("messaging.message.id", result.result())
+        span.end()
+
+    if span.is_recording():
+        result.add_done_callback(end)
+
+
+@contextmanager
+def trace_handler(queue: str, messages: Sequence[Message], is_batch: bool) -> Iterator[Callable[[BaseException], None]]:
+    """Makes a span current while a handler runs, and yields a function that records the handler's error.
+
+    The span links to the context of each message. For a single message, that context is also its parent.
+    """
+    if not _is_installed:
+        yield lambda error: None
+        return
+    attributes = _attributes("process", queue)
+    if is_batch:
+        attributes["messaging.batch.message_count"] = len(messages)
+    else:
+        attributes["messaging.message.id"] = messages[0].id
+    with _tracer.start_as_current_span(
+        f"process {queue}",
+        context=_propagator.extract({} if is_batch else messages[0].attributes),
+        kind=trace.SpanKind.CONSUMER,
+        attributes=attributes,
+        links=_links([message.attributes for message in messages]),
+    ) as span:
+        yield lambda error: _record_error(span, error)

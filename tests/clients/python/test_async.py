@@ -1,0 +1,101 @@
+"""Tests the asyncio API: task cancellation, the kinds of handlers, and the binding to one event loop."""
+
+import asyncio
+import threading
+
+from support import WAIT_SECS, Case
+
+import holdfast
+
+
+class Asyncio(Case):
+    def run_with_queue(self, test):
+        async def main():
+            async with asyncio.timeout(WAIT_SECS), holdfast.AsyncClient() as client:
+                await test(client, client.queue(self.queue.name))
+
+        asyncio.run(main())
+
+    def test_the_timeout_cancels_the_task_and_retries_the_message(self):
+        async def test(client, queue):
+            seen = asyncio.Queue()
+
+            async def handle(message):
+                try:
+                    if message.deliveries == 1:
+                        await asyncio.Future()
+                    seen.put_nowait("handled")
+                except asyncio.CancelledError:
+                    seen.put_nowait(message.cancel_reason)
+                    raise
+
+            await queue.publish("a")
+            await queue.consume(handle, timeout=0.05)
+            self.assertEqual([await seen.get(), await seen.get()], ["timeout", "handled"])
+
+        with self.assertLogs("holdfast", "ERROR") as logs:
+            self.run_with_queue(test)
+        self.assertEqual([record.exc_info[0] for record in logs.records], [TimeoutError])
+
+    def test_close_waits_for_the_cleanup_of_a_cancelled_task_and_requeues(self):
+        async def test(client, queue):
+            started, reasons = asyncio.Event(), []
+
+            async def handle(message):
+                try:
+                    started.set()
+                    await asyncio.Future()
+                finally:
+                    await asyncio.sleep(0)
+                    reasons.append(message.cancel_reason)
+
+            await queue.publish("a")
+            await queue.consume(handle)
+            await started.wait()
+            await client.close(grace_period=0)
+            self.assertEqual(reasons, ["shutdown"])
+
+        with self.assertLogs("holdfast", "WARNING"):
+            self.run_with_queue(test)
+        self.expect_counters(messages=1, unacknowledged=0, saved_sessions=0)
+
+    def test_a_plain_handler_runs_in_a_thread_and_its_coroutine_on_the_loop(self):
+        async def test(client, queue):
+            threads = asyncio.Queue()
+
+            async def finish(first_thread):
+                threads.put_nowait((first_thread, threading.current_thread()))
+
+            await queue.publish("a")
+            await queue.consume(lambda message: finish(threading.current_thread()))
+            first, second = await threads.get()
+            self.assertIsNot(first, threading.current_thread())
+            self.assertIs(second, threading.current_thread())
+
+        self.run_with_queue(test)
+
+    def test_a_handler_cannot_await_close_but_can_call_stop(self):
+        async def test(client, queue):
+            async def handle(message):
+                with self.assertRaises(holdfast.UsageError):
+                    await client.close()
+                client.stop()
+
+            await queue.publish("a")
+            await queue.consume(handle)
+            await client.run()
+
+        self.run_with_queue(test)
+        self.expect_counters(messages=0)
+
+    def test_another_event_loop_gets_an_error(self):
+        async def test(client, queue):
+            await queue.publish("a")
+            for call in (lambda: queue.publish("b"), lambda: queue.consume(print), client.close):
+                with self.assertRaisesRegex(holdfast.UsageError, "another event loop"):
+                    await asyncio.to_thread(asyncio.run, call())
+
+        self.run_with_queue(test)
+        client = asyncio.run(holdfast.connect_async())
+        with self.assertRaisesRegex(holdfast.UsageError, "another event loop"):
+            asyncio.run(client.queue(self.queue.name).publish("c"))

@@ -1,0 +1,228 @@
+"""Tests the synchronous API with threads, forks, signals and the exit of the interpreter."""
+
+import pickle
+import signal
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from queue import SimpleQueue
+
+from support import WAIT_SECS, Case, ctl, long
+
+import holdfast
+
+
+class Threads(Case):
+    def test_threads_share_one_client_and_one_connection(self):
+        with ThreadPoolExecutor(16) as pool:
+            ids = set(pool.map(lambda n: self.queue.publish({"n": n}), range(200)))
+        self.assertEqual(len(ids), 200)
+        self.expect_counters(messages=200, publishers=1)
+
+    def test_plain_handlers_run_concurrently_and_can_publish(self):
+        results, barrier = self.client.declare_queue(self.prefix + "results"), threading.Barrier(4, timeout=WAIT_SECS)
+
+        def handle(message):
+            barrier.wait()
+            results.publish(message.body)
+
+        self.queue.publish_many(["a", "b", "c", "d"])
+        self.queue.consume(handle, concurrency=4)
+        self.expect_counters(results, messages=4)
+
+    def test_a_publish_times_out_during_an_outage(self):
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            url = f"wss://127.0.0.1:{silent.getsockname()[1]}"
+            with holdfast.Client(url, publish_timeout=0.05, max_pending=2) as client:
+                with self.assertRaisesRegex(holdfast.HoldfastError, "was not sent.*903"):
+                    client.queue("jobs").publish("a")
+                # One timeout for each pair of messages would take 42 minutes.
+                with self.assertRaises(holdfast.PublishManyError) as caught:
+                    client.queue("jobs").publish_many(["a"] * 100_000)
+        self.assertEqual({error.code for error in caught.exception.results}, {holdfast.Code.TIMEOUT})
+
+    def test_a_call_that_would_deadlock_raises_an_error(self):
+        errors = SimpleQueue()
+
+        def attempt(function):
+            try:
+                function()
+            except holdfast.UsageError as error:
+                errors.put(error)
+
+        async def publish_on_the_event_loop(message):
+            attempt(lambda: self.queue.publish("b"))
+
+        for handler, advice in [
+            (publish_on_the_event_loop, "plain def handler"),
+            (lambda message: attempt(self.client.close), "client.stop"),
+        ]:
+            self.queue.publish("a")
+            consumer = self.queue.consume(handler)
+            self.assertIn(advice, pickle.loads(pickle.dumps(errors.get(timeout=WAIT_SECS))).reason)
+            consumer.stop()
+
+    def test_a_handler_can_stop_the_worker(self):
+        self.queue.publish("a")
+        with holdfast.connect() as client:
+            consumer = client.queue(self.queue.name).consume(lambda message: client.stop())
+            client.run()
+        consumer.wait()
+        self.expect_counters(messages=0, subscribers=0)
+        with self.assertRaisesRegex(holdfast.HoldfastError, "closed"):
+            client.queue(self.queue.name).publish("b")
+
+    def test_run_raises_the_error_of_a_consumer_whose_queue_is_deleted(self):
+        with holdfast.connect() as client, self.assertLogs("holdfast", "ERROR"):
+            client.queue(self.queue.name).consume(print)
+            ctl("queue", "delete", self.queue.name, "--yes")
+            with self.assertRaisesRegex(holdfast.HoldfastError, "does not exist"):
+                client.run()
+
+    def test_exceptions_that_asyncio_treats_specially_are_ordinary_failures(self):
+        def handle(message):
+            raise {"stop": StopIteration, "exit": SystemExit}[message.body]
+
+        queue = self.client.declare_queue(self.prefix + "once", max_retries=1)
+        queue.publish_many(["stop", "exit"])
+        with self.assertLogs("holdfast", "ERROR"):
+            queue.consume(handle)
+            self.expect_counters(queue, dead_letter=2)
+
+    def test_invalid_arguments_are_rejected_before_anything_is_sent(self):
+        def generator(message):
+            yield
+
+        for call in [
+            lambda: self.queue.publish(7),
+            lambda: self.queue.publish({"value": object()}),
+            lambda: self.queue.publish("\ud800"),
+            lambda: self.queue.publish("a", dedupid="b"),
+            lambda: self.queue.publish("a", key="k" * 10_000_000),
+            lambda: self.queue.publish_many({"one": "message"}),
+            lambda: self.queue.consume(generator),
+            lambda: self.queue.consume(print, concurrency=0),
+            lambda: holdfast.Client("wss://localhost:1/jobs"),
+            lambda: holdfast.Retry(after=-1),
+        ]:
+            with self.assertRaises(holdfast.HoldfastError) as caught:
+                call()
+            self.assertEqual(caught.exception.code, holdfast.Code.INVALID)
+
+
+class Processes(Case):
+    def test_children_publish_and_exit_without_disturbing_a_busy_parent(self):
+        output = self.script("""
+            import gc, warnings
+            warnings.filterwarnings("ignore", ".*multi-threaded")
+            events = []
+            client = holdfast.Client(publish_timeout=90, on_event=lambda event: events.append(event.type))
+            queue = client.queue(queue.name)
+            queue.publish("first")
+            children = []
+            for _ in range(3):
+                futures = [queue.submit("parent") for _ in range(100)]
+                if (pid := os.fork()) == 0:
+                    gc.collect()
+                    queue.publish_many(["child"] * 10)
+                    queue.submit("confirmed at exit")
+                    sys.exit()
+                children.append(pid)
+            print([os.waitpid(pid, 0)[1] for pid in children])
+            queue.publish("last")
+            print(events)
+        """).finish()
+        self.assertEqual(output, "[0, 0, 0]\n['connected']\n")
+        self.expect_counters(messages=2 + 3 * 111, producers=4)
+
+    def test_a_child_does_not_keep_the_connection_of_a_dead_parent_open(self):
+        process = self.script("""
+            queue.consume(print)
+            if os.fork() == 0:
+                print("forked")
+                sys.stdin.read()
+                os._exit(0)
+            client.run()
+        """)
+        process.expect("forked")
+        self.expect_counters(subscribers=1)
+        process.popen.kill()
+        self.expect_counters(subscribers=0)
+
+    def test_a_signal_to_a_handlers_child_ends_only_that_child(self):
+        process = self.script("""
+            import multiprocessing
+            context = multiprocessing.get_context("fork")
+
+            def handle(message):
+                while signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:  # run() has not started yet
+                    time.sleep(0.01)
+                started = context.Event()
+                child = context.Process(target=lambda: (started.set(), time.sleep(600)))
+                child.start()
+                started.wait()
+                child.terminate()
+                child.join()
+                print(message.body, child.exitcode)
+
+            queue.consume(handle)
+            client.run()
+        """)
+        for body in ("first", "second"):
+            self.queue.publish(body)
+            process.expect(f"{body} -15")
+
+    def start_busy_worker(self):
+        self.queue.publish_many(["first", "second"])
+        process = self.script("""
+            def handle(message):
+                while signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:  # run() has not started yet
+                    time.sleep(0.01)
+                print("started")
+                while not client._background().client._closing:
+                    time.sleep(0.01)
+                print("draining")
+                os.read(0, 1)
+                print("finished")
+
+            queue.consume(handle)
+            client.run()
+            print("returned")
+        """)
+        process.expect("started")
+        return process
+
+    def test_ctrl_c_lets_the_running_handler_finish(self):
+        process = self.start_busy_worker()
+        process.popen.send_signal(signal.SIGINT)
+        process.expect("draining")
+        process.popen.stdin.close()
+        self.assertEqual(process.finish(), "started\ndraining\nfinished\nreturned\n")
+        self.expect_counters(messages=1, unacknowledged=0, saved_sessions=0)
+
+    def test_a_second_signal_requeues_the_message_of_a_hung_handler_and_exits(self):
+        process = self.start_busy_worker()
+        process.popen.terminate()
+        process.expect("draining")
+        process.popen.terminate()
+        self.assertIn("returned", process.finish())
+        self.expect_counters(messages=2, unacknowledged=0, saved_sessions=0)
+
+    @long
+    def test_the_exit_of_the_interpreter_drains_a_consumer(self):
+        self.queue.publish("a")
+        output = self.script("""
+            import atexit
+            started, is_exiting = threading.Event(), threading.Event()
+            atexit.register(is_exiting.set)
+
+            def handle(message):
+                started.set()
+                is_exiting.wait()
+                queue.publish("b", delay=600)
+
+            queue.consume(handle)
+            started.wait()
+        """).finish()
+        self.assertEqual(output, "")
+        self.expect_counters(messages=1, delayed=1, saved_sessions=0)
