@@ -323,7 +323,8 @@ static void
 begin(struct segment_store *k, struct stored_segment *s)
 {
     bool may_use_space = k->now_ms < s->wanted_until_ms || space_allows_fetch(k, s);
-    if (s->verified_from > s->listed.size_bytes || !may_use_space) {
+    bool is_due = k->view.is_current || s->has_failed_write;
+    if (s->verified_from > s->listed.size_bytes || !may_use_space || !is_due) {
         fetch_later(k, s);
         return;
     }
@@ -366,7 +367,9 @@ fetch_step(struct segment_store *k)
      * all other missing segments, because the node cannot catch up without them. */
     if (k->required.job != NULL)
         return require_step(k);
-    if (!k->view.is_current ||
+    /* A node that has not caught up repairs only its failed writes. It cannot catch up
+     * without that, because a failed write blocks every sync and counts as a full disk. */
+    if ((!k->view.is_current && k->failed_write_count == 0) ||
         k->counts[SEGMENT_MISSING] + k->counts[SEGMENT_LOST] == 0)
         return STORE_NEVER;
     if (list_is_empty(&k->to_fetch)) {

@@ -184,6 +184,21 @@ START_TEST(orphan_files_are_deleted_only_when_the_node_is_current)
 }
 END_TEST
 
+START_TEST(a_node_that_has_not_caught_up_recovers_from_a_failed_fsync)
+{
+    a->is_replaying = a->files.fails_syncs = true;
+    stores_run(&t, 1);
+    append(OPEN, 1, BODY_BYTES);
+    store_node_sync(a);
+    stores_run(&t, 100);
+    ck_assert(a->status.is_full && !a->has_synced);
+    a->files.fails_syncs = false;
+    stores_run(&t, 3000);
+    ck_assert(!a->status.is_full && a->has_synced);
+    assert_complete(a);
+}
+END_TEST
+
 START_TEST(synced_files_and_the_log_survive_a_power_failure)
 {
     size_t snapshot = t.log_count;
