@@ -476,6 +476,7 @@ backlog_store_suite(void)
     tcase_add_test(tc, a_start_reads_no_file_and_notices_a_short_one);
     tcase_add_test(tc, a_start_notices_a_file_with_a_gap);
     tcase_add_test(tc, orphan_files_are_deleted_only_when_the_node_is_current);
+    tcase_add_test(tc, a_node_that_has_not_caught_up_recovers_from_a_failed_fsync);
     tcase_add_loop_test(tc, synced_files_and_the_log_survive_a_power_failure, 0, 6);
     tcase_add_loop_test(tc, many_files_are_synced_with_one_call, 0, 2);
     tcase_add_test(tc, an_install_removes_and_fetches_what_the_node_has_missed);
