@@ -217,3 +217,25 @@ options_read(struct options *o,
     *ret_count = count;
     return true;
 }
+
+size_t
+option_term_size(const char *terms)
+{
+    size_t size = strcspn(terms, ",");
+    while (terms[size] == ',' && terms[size + 1] == ',')
+        size += 2 + strcspn(terms + size + 2, ",");
+    return size;
+}
+
+const char *
+option_read_term(const char *terms, char *ret_term)
+{
+    size_t size = option_term_size(terms);
+    const char *next = terms[size] == ',' ? terms + size + 1 : NULL;
+    for (size_t i = 0; i < size; i++) {
+        i += terms[i] == ',';
+        *ret_term++ = terms[i];
+    }
+    *ret_term = '\0';
+    return next;
+}

@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FILTER_MAX (256 + LIMIT_REASON_BYTES)
+#define FILTER_MAX (128 + 2 * LIMIT_KEY_BYTES + LIMIT_REASON_BYTES)
 #define TEXT_IS    "text="
 
 struct bulk_job {
@@ -79,16 +79,16 @@ read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
 const char *
 command_filter_text(const char *filter)
 {
-    if (filter == NULL || slice_begins_with(slice_from_text(filter), TEXT_IS))
-        return filter;
-    const char *comma = strstr(filter, "," TEXT_IS);
-    return comma == NULL ? NULL : comma + 1;
+    while (filter != NULL && !slice_begins_with(slice_from_text(filter), TEXT_IS)) {
+        filter += option_term_size(filter);
+        filter = *filter == ',' ? filter + 1 : NULL;
+    }
+    return filter;
 }
 
 static bool
 read_filters(struct bulk_job *job, const char *filter, uint64_t now_ms)
 {
-    char *rest = NULL;
     if (strlen(filter) >= sizeof job->filter)
         return false;
     memcpy(job->filter, filter, strlen(filter) + 1);
@@ -98,10 +98,12 @@ read_filters(struct bulk_job *job, const char *filter, uint64_t now_ms)
         job->bulk.text = &job->text;
         job->filter[text - job->filter] = '\0';
     }
-    char *pair = strtok_r(job->filter, ",", &rest);
-    bool is_valid = pair != NULL || job->bulk.text != NULL;
-    for (; is_valid && pair != NULL; pair = strtok_r(NULL, ",", &rest))
+    bool is_valid = filter[0] != '\0';
+    for (const char *at = job->filter; is_valid && at != NULL && *at != '\0';) {
+        char *pair = job->filter + (at - job->filter);
+        at = option_read_term(at, pair);
         is_valid = read_filter(&job->bulk, pair, now_ms);
+    }
     return is_valid;
 }
 

@@ -2,6 +2,7 @@
 #include "ctl/commands/filter.h"
 
 #include "base/json.h"
+#include "base/mem.h"
 #include "base/text.h"
 
 #include <stdio.h>
@@ -119,9 +120,10 @@ filter_put(const struct options *o, bool is_dead, struct bytes *out)
     if (at != NULL && !utf8_is_valid(slice_from_text(at)))
         return ctl_fail(o, CTL_USAGE, "--filter is not UTF-8 text");
     while (at != NULL && code == CTL_DONE) {
-        size_t size = strcspn(at, ",");
-        code = put_pair(o, is_dead, slice_of(at, size), &seen, out);
-        at = at[size] == ',' ? at + size + 1 : NULL;
+        char *pair = mem_alloc(option_term_size(at) + 1);
+        at = option_read_term(at, pair);
+        code = put_pair(o, is_dead, slice_from_text(pair), &seen, out);
+        mem_free(pair);
     }
     return code;
 }
