@@ -335,6 +335,10 @@ void
 checker_try(struct checker *k, const struct op *op)
 {
     struct known *m = op->message;
+    if (op->is_unseen) {
+        m->was_returned = true; /* The request cannot remove the message. */
+        return;
+    }
     if (op->kind == OP_SETTLE || is_admin_settle(op))
         m->tries++;
     if (is_admin_settle(op))
@@ -422,6 +426,11 @@ check_delivery(struct checker *k,
     checker_body(s, m, d->body);
     if (d->fields.body_size != m->fields.body_size || d->fields.type != m->fields.type)
         sim_violation(s, "body-intact: m%llu is delivered with another size or type",
+                      key);
+    if (subscriber_is_extended(&s->clients[conn->client]) && d->deliveries == 0)
+        sim_violation(s,
+                      "fields-intact: m%llu is delivered without a delivery count in "
+                      "extended mode",
                       key);
     s->counts.delivered++;
     if (m->is_uncertain)

@@ -69,6 +69,7 @@ struct known {
     /* The number of acks, nacks, deletes and moves that were sent and not rejected. */
     uint32_t tries;
     uint32_t dead_tries;  /* How many of `tries` would dead-letter the message. */
+    bool was_returned;    /* True if a consumer has sent a nack with "unseen" for it. */
     uint32_t admin_tries; /* How many of `tries` came from administrators. */
     /* The number of attempts to delete the message from the dead-letter queue. */
     uint32_t dlq_tries;

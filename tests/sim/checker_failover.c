@@ -232,7 +232,8 @@ failover_check_resent(struct sim *s, const struct sim_conn *c, uint64_t sent_us)
     if (m == NULL || s->is_paced || commits_may_be_undone(s) ||
         sent_us <= c->epoch_us || c->epoch == c->owed_epoch)
         return;
-    if (m->last_epoch == c->owed_epoch && m->tries == 0 && m->redriven_us == 0)
+    if (m->last_epoch == c->owed_epoch && m->tries == 0 && !m->was_returned &&
+        m->redriven_us == 0)
         sim_violation(s, "resent: m%llu is in flight for client %u but is never sent",
                       (unsigned long long)m->key, c->client);
 }

@@ -64,6 +64,12 @@ reported_settle(struct sim *s,
 {
     struct known *m = op->message;
     const struct known_session *session = s->clients[conn->client].session;
+    if (code == 0 && op->is_unseen) {
+        checker_prove(s, session, op->sent_us);
+        if (m->last_conn == conn->number)
+            m->last_conn = 0; /* The connection may get the message again. */
+        return;
+    }
     if (code == 0) {
         settled(s, m, op->is_ack ? GONE_ACK : GONE_NACK);
         checker_prove(s, session, op->sent_us);
@@ -77,8 +83,10 @@ reported_settle(struct sim *s,
                           (unsigned long long)m->last_us);
         return;
     }
-    untry(op, false, !op->is_ack);
-    if (code == FAILURE_NACK && m->fields.durability == 0 && !op->is_ack)
+    if (!op->is_unseen)
+        untry(op, false, !op->is_ack);
+    if (code == FAILURE_NACK && m->fields.durability == 0 && !op->is_ack &&
+        !op->is_unseen)
         return;
     if (code != FAILURE_NO_MESSAGE)
         sim_violation(s, "m%llu (d%u): %s refused with %u", key_of(m),

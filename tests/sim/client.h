@@ -41,6 +41,8 @@ struct op {
     enum op_kind kind;
     bool is_reported; /* True if the checker has seen the broker send the reply. */
     bool is_ack;      /* For OP_SETTLE: true for an ack, false for a nack. */
+    /* For OP_SETTLE: true if the nack returns the message unseen, which requeues it. */
+    bool is_unseen;
     bool was_held;  /* For OP_SETTLE: true if the session had the message in flight. */
     bool is_resume; /* For OP_LOGIN: true if the login resumes a consumer session. */
     bool is_replay;
@@ -158,6 +160,14 @@ void
 copy_reported(struct sim *s, const struct sim_conn *conn, const struct reply *reply);
 
 /* client_subscribe.c */
+
+/* Returns true if the subscriber uses the WebSocket protocol's extended mode. */
+static inline bool
+subscriber_is_extended(const struct sim_client *c)
+{
+    return c->id % 2 == 1;
+}
+
 void subscriber_wake(struct sim *s, struct sim_client *c);
 
 /* Handles a reply that has reached a subscriber. */

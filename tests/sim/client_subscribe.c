@@ -1,11 +1,20 @@
 /* Simulated subscribers. They ack or nack messages after a delay or never, change their
- * capacity, log out, disconnect, resume (sometimes too late) and abandon sessions.
+ * capacity, log out, disconnect, resume (sometimes too late) and abandon sessions. Those
+ * in extended mode also use capacity 0, return messages unseen, and exceed their consumer
+ * timeout.
  *
  * After publishing has stopped, each subscriber starts a new session, so that it knows
  * all its in-flight messages, and acks everything. */
 #include "client.h"
 
 #include <assert.h>
+
+static uint32_t
+choose_capacity(struct sim *s, const struct sim_client *c)
+{
+    bool is_zero = subscriber_is_extended(c) && sim_chance(s, 200);
+    return is_zero ? 0 : (uint32_t)sim_range(s, 1, 16);
+}
 
 static void
 log_in(struct sim *s, struct sim_client *c)
@@ -16,17 +25,20 @@ log_in(struct sim *s, struct sim_client *c)
         return;
     }
     struct op *op = client_op(c, c->first_op);
-    op->capacity = s->is_stopping ? 16 : (uint32_t)sim_range(s, 1, 16);
+    op->capacity = s->is_stopping ? 16 : choose_capacity(s, c);
+    r->login->is_extended = subscriber_is_extended(c);
+    r->login->has_capacity = true;
     if (c->session != NULL) {
         op->is_resume = r->login->has_session = r->login->has_session_id = true;
         op->is_replay = r->login->replay = sim_chance(s, 600);
         r->login->session = c->session->id;
-        if (sim_chance(s, 500))
+        if (sim_chance(s, 500)) {
+            r->login->has_capacity = false;
             op->capacity = 0;
+        }
     }
     sim_log_client(s, "c%u -> n%u: login%s%s", c->id, c->conn->node,
                    op->is_resume ? ", resume" : "", op->is_replay ? ", replay" : "");
-    r->login->has_capacity = op->capacity != 0;
     r->login->capacity = op->capacity;
     client_send(s, c, r);
     client_wake_in(s, c, sim_range(s, 20000, 100000));
@@ -60,15 +72,21 @@ settle(struct sim *s, struct sim_client *c, struct holding *h, bool is_ack)
     struct op *op = client_begin(s, c, OP_SETTLE);
     op->message = m;
     op->is_ack = is_ack;
+    op->is_unseen = !is_ack && subscriber_is_extended(c) && sim_chance(s, 500);
     op->was_held = checker_is_held(h, c->conn);
     checker_release(h);
     checker_try(s->checker, op);
     sim_log_client(s, "c%u -> n%u: %s m%llu", c->id, c->conn->node,
-                   is_ack ? "ack" : "nack", (unsigned long long)m->key);
+                   is_ack          ? "ack"
+                   : op->is_unseen ? "unseen"
+                                   : "nack",
+                   (unsigned long long)m->key);
     struct request *r = client_request(c, op, RPC_SETTLE);
     r->settle.id = m->id;
     r->settle.has_id = true;
-    r->settle.outcome = is_ack ? OUTCOME_ACK : OUTCOME_REJECT;
+    r->settle.outcome = is_ack          ? OUTCOME_ACK
+                        : op->is_unseen ? OUTCOME_UNSEEN
+                                        : OUTCOME_REJECT;
     client_send(s, c, r);
 }
 
@@ -146,7 +164,7 @@ static void
 change_capacity(struct sim *s, struct sim_client *c)
 {
     struct op *op = client_begin(s, c, OP_CAPACITY);
-    op->capacity = (uint32_t)sim_range(s, 1, 16);
+    op->capacity = choose_capacity(s, c);
     struct request *r = client_request(c, op, RPC_CAPACITY);
     r->capacity = op->capacity;
     client_send(s, c, r);
@@ -176,7 +194,7 @@ subscriber_reply(struct sim *s,
     }
     if (op->kind == OP_LOGIN) {
         checker_logged_in(c->session);
-        c->is_fresh = s->is_stopping && !op->is_resume;
+        c->is_fresh = s->is_stopping && !op->is_resume && op->capacity > 0;
         LIST_FOREACH (node, &c->session->held)
             plan(s, c, CONTAINER_OF(node, struct holding, in_session)->message);
     }
@@ -209,14 +227,25 @@ drain(struct sim *s, struct sim_client *c)
 }
 
 static void
+disconnect(struct sim *s, struct sim_client *c)
+{
+    bool is_timed_out = subscriber_is_extended(c) && sim_chance(s, 300);
+    sim_log_client(s, "c%u %s", c->id,
+                   is_timed_out ? "exceeds its consumer timeout" : "disconnects");
+    c->conn->is_timed_out = is_timed_out;
+    client_drop(s, c);
+    subscriber_away(s, c);
+    if (is_timed_out)
+        c->give_up_us = c->resume_us; /* The client tries to resume only once. */
+}
+
+static void
 act(struct sim *s, struct sim_client *c)
 {
-    if (sim_chance(s, 60)) {
+    if (sim_chance(s, c->session->bound == 0 ? 300 : 60)) {
         change_capacity(s, c);
     } else if (sim_chance(s, 50)) {
-        sim_log_client(s, "c%u disconnects", c->id);
-        client_drop(s, c);
-        subscriber_away(s, c);
+        disconnect(s, c);
         return;
     } else if (sim_chance(s, 15)) {
         log_out(s, c);

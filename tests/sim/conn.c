@@ -117,6 +117,7 @@ push_signal(struct sim *s, struct sim_conn *c, enum rpc_kind kind, uint64_t at_u
     signal->rpc.kind = kind;
     signal->frames_sent = c->reported;
     signal->bytes_sent = c->reported_bytes;
+    signal->is_timed_out = kind == RPC_CLOSED && c->is_timed_out;
     push_up(s, c, later(&c->signal_free_us, at_us), &signal->rpc);
 }
 
