@@ -17,6 +17,7 @@ const LARGE = "ä\"<0123456789".repeat(14000);
 const BYTES = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
 const MANY_BYTES = Buffer.alloc(150001, BYTES);
 const KEY = "a\"b\\<c";
+const WIDE_KEY = "\"Müller, Jo\" <jo@example.org> & \\ 🐋";
 const UUID = "01234567-89ab-cdef-0123-456789abcdef";
 
 const text = (body) => ({
@@ -75,6 +76,7 @@ const TABLE = [
   ["attributes of AMQP's types", { amqp: { application_properties: { nothing: null, ...mapValues(OF_AMQP, (a) => a[0]) } } }, attributes(mapValues(OF_AMQP, (a) => a[1]))],
   ["a key", key("k1"), key("k1")],
   ["a key that needs escaping", { sqs: key(KEY).sqs, amqp: key(KEY).amqp }, key(KEY)],
+  ["a key of the extended mode", { websocket: key(WIDE_KEY).websocket }, key(WIDE_KEY)],
   ["no priority", sentText("x"), { smq: { Priority: "8" }, amqp: { priority: 4 } }],
   ["a priority", { websocket: { priority: 3 }, smq: { Priority: 3 }, amqp: { priority: 9 } }, { smq: { Priority: "3" }, amqp: { priority: 9 } }],
   ["the last priority", { websocket: { priority: 16 }, smq: { Priority: 16 } }, { smq: { Priority: "16" }, amqp: { priority: 0 } }],
@@ -84,10 +86,11 @@ const TABLE = [
   ["a time to live", { websocket: { ttl: 600 }, amqp: { ttl: 600000 } }, { amqp: { ttl: 600000 } }],
 ];
 
-let cluster, publisher, subscriber, admin, http, connection, sender, receiver;
+let cluster, extended, publisher, subscriber, admin, http, connection, sender, receiver;
 before(async () => {
   cluster = await Cluster.up({ set: { "max-ws-msg-len": 262144 } });
   [publisher, subscriber, admin] = [await cluster.publisher(), await cluster.subscriber(1), await cluster.admin()];
+  extended = await cluster.publisher({ extended: true });
   await publisher.ask({ body: "held for ever: the subscriber gets another only while its capacity is 2" });
   await subscriber.message();
   http = await HttpConnection.open(cluster.info.nodes[1].sqs);
@@ -110,7 +113,7 @@ const fromXml = (xml) => xml?.replace(/&#?(\w+);/g, (_, name) => ({ lt: "<", gt:
 // receive(requeues) returns the next message, and then deletes or requeues it.
 const PROTOCOLS = {
   websocket: {
-    send: (fields) => succeed(publisher, { body: "x", ...fields }),
+    send: (fields) => succeed(fields.publisherkey === WIDE_KEY ? extended : publisher, { body: "x", ...fields }),
     async receive(requeues) {
       await succeed(subscriber, { capacity: 2 });
       const message = await subscriber.message();

@@ -1,9 +1,11 @@
 // Tests WebSocket logins with access keys, and the extended mode that the client libraries use. Clients connect to a
 // follower, so that every request and reply also crosses a peer link.
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
 import { after, afterEach, before, test } from "node:test";
+import { Api } from "./api.mjs";
 import { refused, succeeds } from "./fixture.mjs";
-import { Client, Cluster, until } from "./lib.mjs";
+import { Client, Cluster, printed, until } from "./lib.mjs";
 
 const MIB = 1 << 20;
 const YEAR_SECS = 31536000;
@@ -84,7 +86,7 @@ test("deleting a key closes its connections, and so does the end of an old secre
   ctl("key", "delete", "deleted", "--yes");
   for (const client of doomed) await until(() => client.closeCode === 1006);
   await publish(old, { body: "x" });
-  const renewed = await logIn("revoked", "publisher", { key: ctl("key", "rotate", "rotated", "--keep", "1") });
+  const renewed = await logIn("revoked", "publisher", { key: ctl("key", "rotate", "rotated", "--keep", "1", "--yes") });
   await until(() => old.closeCode === 1006);
   await publish(renewed, { body: "x" });
 });
@@ -131,11 +133,26 @@ test("a delay and a retry may last a year", async () => {
   const retried = await publish(publisher, { body: "retried" });
   assert.equal((await subscriber.message()).id, retried);
   succeeds(await subscriber.ask({ id: retried, ack: 0, retry: YEAR_SECS }));
-  const { messages } = ctl("msg", "search", "--queue", "year");
   for (const id of [delayed, retried]) {
-    const days = (messages.find((m) => m.id === id).ready_ms - Date.now()) / 86400000;
-    assert.equal(Math.round(days), 365);
+    const { ready_ms } = await new Api(cluster, leader).ok("msg/inspect", { queue: "year", id });
+    assert.equal(Math.round((ready_ms - Date.now()) / 86400000), 365);
   }
+});
+
+test("a message key with special characters is delivered, and selects its message in a purge", async () => {
+  const made = ctl("queue", "create", "keys");
+  writeFileSync(`${cluster.dir}/keys.json`, JSON.stringify(made), { mode: 0o600 });
+  const transports = [["--socket", node.socket, "--queue", "keys"], ["--url", `${node.url}keys`, "--ca", cluster.info.ca, "--login-file", `${cluster.dir}/keys.json`]];
+  const publisherkey = "\"Müller, Jo\" <jo@example.org>\\,text=🐋,";
+  const publisher = await logIn("keys", "publisher");
+  await publish(publisher, { body: "stays", publisherkey: "\"Müller" });
+  for (const transport of transports) {
+    await publish(publisher, { body: "purged", publisherkey });
+    assert.match(printed("msg", "purge", "--filter", `key=${publisherkey.replaceAll(",", ",,")}`, "--yes", ...transport), /\b1 message\b/);
+  }
+  await publish(publisher, { body: "delivered", publisherkey });
+  const subscriber = await logIn("keys", "subscriber", { capacity: 2 });
+  assert.deepEqual([(await subscriber.message()).body, (await subscriber.message()).publisherkey], ["stays", publisherkey]);
 });
 
 test("unseen messages return to their places without a delivery, and capacity 0 stops deliveries", async () => {

@@ -6,6 +6,7 @@
  *   bit 2      If set, the client uses a copy queue.
  *   bit 3      If set, the message came in a binary frame.
  *   bit 4      If set, the reply to the request is a failure.
+ *   bit 5      If set, a publisher or subscriber uses the extended mode.
  *
  * A reused parser must agree with a new one, and each role may produce only its own
  * requests. Accepted values must be in the ranges of holdfast-protocol(7), text must be
@@ -69,7 +70,7 @@ is_same_login(const struct login_fields *a, const struct login_fields *b)
            a->has_capacity == b->has_capacity && a->capacity == b->capacity &&
            a->has_session == b->has_session && a->has_session_id == b->has_session_id &&
            uuid_compare(&a->session, &b->session) == 0 && a->replay == b->replay &&
-           a->has_producer == b->has_producer &&
+           a->has_producer == b->has_producer && a->is_extended == b->is_extended &&
            uuid_compare(&a->producer_id, &b->producer_id) == 0 &&
            is_same_publish(&a->publish, &b->publish);
 }
@@ -122,7 +123,11 @@ check_delivery(const struct publish_fields *f)
         f->body->size - f->fields.key_size - f->fields.attributes_size;
     struct delivery d = {.has_id = true, .body = f->body, .fields = view.fields};
     delivery_format(&d, &out);
-    require(out.size == message_frame_size(&view));
+    struct slice key =
+        slice_of(f->body->data + view.fields.body_size, f->fields.key_size);
+    require(utf8_is_valid(key));
+    /* The computed size does not include the escapes in the message key. */
+    require(out.size == message_frame_size(&view) + json_escaped_size(key) - key.size);
     require_object(&out);
     bytes_fini(&out);
 }
@@ -148,6 +153,7 @@ check_publish(const struct input *m, const struct publish_fields *f)
         return;
     require(message_fields_are_valid(&f->fields));
     require(f->body->size >= f->fields.key_size);
+    require(f->counted_bytes <= f->body->size - f->fields.key_size);
     struct slice body = slice_of(f->body->data, f->body->size - f->fields.key_size -
                                                     f->fields.attributes_size);
     if (f->fields.type == 2)
@@ -176,7 +182,8 @@ check_login(const struct input *m, const struct request *r)
     require(f->username_size > 0 && f->password_size > 0);
     require(f->role < ROLE_COUNT && f->type <= QUEUE_COPY);
     require(!f->has_session_id || f->has_session);
-    require(!f->has_capacity || (f->capacity >= 1 && f->capacity <= LIMIT_CAPACITY));
+    require(!f->has_capacity ||
+            ((f->capacity >= 1 || f->is_extended) && f->capacity <= LIMIT_CAPACITY));
     require(f->role != ROLE_ADMIN || f->type == QUEUE_DISTRIBUTE);
     require(f->publish.body == NULL || f->role == ROLE_PUBLISHER);
     check_publish(m, &f->publish);
@@ -254,7 +261,8 @@ check_request(const struct input *m, const struct request *r)
     } else if (r->rpc.kind == RPC_ADMIN) {
         check_admin(m, r);
     } else if (r->rpc.kind == RPC_CAPACITY && r->code == 0) {
-        require(r->capacity >= 1 && r->capacity <= LIMIT_CAPACITY);
+        require((r->capacity >= 1 || m->source.is_extended) &&
+                r->capacity <= LIMIT_CAPACITY);
     } else if (r->rpc.kind == RPC_REFUSED) {
         require(r->code != 0);
     }
@@ -297,7 +305,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct input m = {
         .source = {.conn = 1,
                    .role = (enum login_role)(data[0] & 3),
-                   .type = (data[0] & 4) != 0 ? QUEUE_COPY : QUEUE_DISTRIBUTE},
+                   .type = (data[0] & 4) != 0 ? QUEUE_COPY : QUEUE_DISTRIBUTE,
+                   .is_extended = (data[0] & 32) != 0 && (data[0] & 3) != ROLE_ADMIN},
         .is_login = (data[0] & 3) == LOGIN,
         .is_text = (data[0] & 8) == 0,
         .payload = slice_of(data + 1, size - 1),

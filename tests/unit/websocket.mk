@@ -3,6 +3,7 @@ check_PROGRAMS += tests/unit/test-websocket
 tests_unit_test_websocket_SOURCES = \
 	tests/unit/protocol/websocket/test_host.c \
 	tests/unit/protocol/websocket/test_handshake.c \
+	tests/unit/protocol/websocket/test_extended_mode.c \
 	tests/unit/protocol/websocket/test_extensions.c \
 	tests/unit/protocol/websocket/main.c \
 	tests/unit/protocol/websocket/parse.c tests/unit/protocol/websocket/parse.h \

@@ -1,6 +1,7 @@
 /* Tests access keys: lookup, rule parsing, permissions and replication. */
 #include "broker/access.h"
 
+#include "broker/operate.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/world.h"
 
@@ -178,6 +179,57 @@ START_TEST(a_key_is_created_changed_and_deleted_on_every_node)
 }
 END_TEST
 
+static void
+log_in_with_key(struct world *w, uint64_t conn, enum login_role role)
+{
+    struct request *r = world_login(w, conn, role);
+    r->login->username[r->login->username_size++] = 'k';
+    r->login->password[r->login->password_size++] = 's';
+    r->login->has_capacity = true;
+    r->login->capacity = 1;
+    world_log_in(w, r, false);
+}
+
+/* Commits all changes and returns a mask with a bit for each connection that the broker
+ * has closed since the last call. */
+static unsigned
+closed_conns(struct world *w)
+{
+    struct mail_list outgoing = {NULL, NULL};
+    unsigned mask = 0;
+    world_commit(w);
+    for (struct rpc_msg *rpc; (rpc = world_rpc(w, &outgoing)) != NULL; rpc_free(rpc))
+        mask |= (unsigned)(rpc->kind == RPC_CLOSE) << rpc->conn;
+    return mask;
+}
+
+START_TEST(a_client_is_closed_when_its_key_loses_the_permission_of_its_role)
+{
+    enum { PUBLISHER = 1, SUBSCRIBER };
+    struct world w;
+    struct queue_spec spec;
+    world_init(&w, 1);
+    world_lead(&w);
+    world_spec(&spec, "demo");
+    world_create(&w, &spec);
+    ck_assert_int_eq(set_key(&w, "k", "s", "demo:publish,consume"), ST_OK);
+    log_in_with_key(&w, PUBLISHER, ROLE_PUBLISHER);
+    log_in_with_key(&w, SUBSCRIBER, ROLE_SUBSCRIBER);
+    /* Rotating a queue password with --close does not affect access keys. */
+    ck_assert_uint_eq(
+        broker_close_role(w.b, slice_from_text("demo"), ROLE_PUBLISHER, 0), 0);
+    ck_assert_int_eq(set_key(&w, "k", "s", "d*:publish,consume"), ST_OK);
+    ck_assert_uint_eq(closed_conns(&w), 0);
+    ck_assert_int_eq(set_key(&w, "k", "s", "demo:publish other:consume"), ST_OK);
+    ck_assert_uint_eq(world_drain(&w), 0); /* The close waits for the commit. */
+    ck_assert_uint_eq(closed_conns(&w), 1u << SUBSCRIBER);
+    ck_assert_int_eq(set_key(&w, "k", "new", "demo:publish"), ST_OK);
+    ck_assert_uint_eq(closed_conns(&w), 1u << PUBLISHER);
+    ck_assert_ptr_null(world_check(&w));
+    world_fini(&w);
+}
+END_TEST
+
 START_TEST(the_number_of_keys_is_limited)
 {
     struct world w;
@@ -205,6 +257,8 @@ suite_access(void)
     tcase_add_test(tcase, an_invalid_rule_is_reported_and_changes_nothing);
     tcase_add_test(tcase, patterns_and_rules_have_size_limits);
     tcase_add_test(tcase, a_key_is_created_changed_and_deleted_on_every_node);
+    tcase_add_test(tcase,
+                   a_client_is_closed_when_its_key_loses_the_permission_of_its_role);
     tcase_add_test(tcase, the_number_of_keys_is_limited);
     suite_add_tcase(suite, tcase);
     return suite;

@@ -94,6 +94,20 @@ client_login(struct client *c, uint16_t port, const char *role)
 }
 
 void
+client_login_extended(struct client *c, uint16_t port, const char *role)
+{
+    char login[256];
+    client_connect(c, port);
+    client_upgrade(c, "localhost", "Sec-WebSocket-Extensions: permessage-deflate\r\n");
+    snprintf(login, sizeof(login),
+             "{\"username\":\"u\",\"password\":\"good\",\"role\":\"%s\","
+             "\"queuetype\":\"distribute\",\"capacity\":9,\"extended\":true}",
+             role);
+    ck_assert(client_send_text(c, login));
+    client_expect_begin(c, "{\"status\":\"Success.\"");
+}
+
+void
 client_free(struct client *c)
 {
     SSL_free(c->ssl);

@@ -46,6 +46,9 @@ void client_upgrade(struct client *c, const char *host, const char *extra);
 /* Connects, upgrades, logs in with a valid password and waits for the reply. */
 void client_login(struct client *c, uint16_t port, const char *role);
 
+/* Logs in like client_login(), but in extended mode and with permessage-deflate. */
+void client_login_extended(struct client *c, uint16_t port, const char *role);
+
 /* Sends a login request without waiting for the reply. */
 void client_send_login(struct client *c, const char *role, const char *password);
 

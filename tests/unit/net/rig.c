@@ -52,6 +52,7 @@ reply_login(struct request *q)
         q->login->role == ROLE_SUBSCRIBER && q->login->type == QUEUE_DISTRIBUTE
             ? REPLY_SESSION
             : REPLY_STATUS;
+    q->login->settings.consumer_timeout_secs = 1; /* Applies only in extended mode. */
     memset(&q->reply.id, 0xab, sizeof(q->reply.id));
 }
 
@@ -97,8 +98,8 @@ on_signal(struct rig *r, struct signal *s)
 {
     if (s->rpc.kind == RPC_CLOSED) {
         ck_assert_uint_lt(r->closed_count, RIG_CLOSED);
-        r->closed[r->closed_count++] =
-            (struct rig_closed){s->rpc.conn, s->frames_sent, s->bytes_sent};
+        r->closed[r->closed_count++] = (struct rig_closed){
+            s->rpc.conn, s->frames_sent, s->bytes_sent, s->is_timed_out};
     } else {
         r->reports++;
         r->last_report = *s;

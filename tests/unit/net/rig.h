@@ -18,6 +18,7 @@ struct rig_closed {
     uint64_t conn;
     uint64_t frames_sent;
     uint64_t bytes_sent;
+    bool is_timed_out;
 };
 
 struct rig_options {

@@ -313,6 +313,37 @@ START_TEST(invalid_compressed_data_closes_with_1011)
 }
 END_TEST
 
+/* The three other consumers log in first, so their timeouts would expire first. The node
+ * does not read from `paused`, because too many of its requests await their replies. */
+START_TEST(only_a_silent_consumer_in_extended_mode_times_out)
+{
+    struct client base, paused, pinging;
+    struct bytes requests = {0};
+    open_with((struct net_queue){0});
+    client_login(&base, rig.port, "subscriber");
+    client_login_extended(&paused, rig.port, "subscriber");
+    rig_hold(&rig);
+    for (int i = 0; i < LIMIT_PENDING_REQUESTS; i++)
+        client_put_frame(&requests, FRAME_TEXT, "{}", 2);
+    ck_assert(client_send(&paused, requests.data, requests.size));
+    bytes_fini(&requests);
+    rig_await_held(&rig, LIMIT_PENDING_REQUESTS);
+    client_login_extended(&pinging, rig.port, "subscriber");
+    uint64_t start = test_now_ms();
+    client_login_extended(&client, rig.port, "subscriber");
+    AWAIT(client_send_frame(&pinging, FRAME_PING, "", 0) &&
+          rig_read(&rig, &rig.closed_count) > 0);
+    ck_assert_uint_ge(test_now_ms() - start, 950);
+    ck_assert(rig_closed_of(&rig, rig_last_conn(&rig)).is_timed_out);
+    ck_assert_uint_eq(rig_read(&rig, &rig.closed_count), 1);
+    rig_release(&rig);
+    client_free(&base);
+    client_free(&paused);
+    client_free(&pinging);
+    close_all();
+}
+END_TEST
+
 Suite *
 suite_limits(void)
 {
@@ -330,6 +361,7 @@ suite_limits(void)
     tcase_add_test(t, longest_login_timeout_applies_until_the_queue_is_known);
     tcase_add_test(t, shorter_login_timeout_applies_to_open_connections);
     tcase_add_test(t, connection_over_the_limit_is_closed_silently);
+    tcase_add_test(t, only_a_silent_consumer_in_extended_mode_times_out);
     tcase_add_test(t, incomplete_fragmented_message_times_out);
     tcase_add_test(t, timely_fragments_form_one_message);
     tcase_add_test(t, a_message_over_the_limit_closes_with_1009);

@@ -244,6 +244,35 @@ START_TEST(large_request_waits_for_memory_and_evicts_an_idle_sender)
 }
 END_TEST
 
+/* Each message is too short on the wire for a reservation. */
+START_TEST(compressed_messages_wait_while_the_request_budget_is_exhausted)
+{
+    enum { COUNT = 4 };
+    static struct client clients[COUNT];
+    static uint8_t body[MIB];
+    struct ws_codec *codec = ws_codec_new();
+    struct blob *packed = ws_compress_payload(codec, 15, slice_of(body, sizeof(body)));
+    open_with((struct net_memory){.pending_request_bytes = MIB / 2});
+    for (int i = 0; i < COUNT; i++)
+        client_login_extended(&clients[i], rig.port, "publisher");
+    rig_hold(&rig);
+    uint64_t sent = rig_counts(&rig).received_bytes_total + COUNT * packed->size;
+    for (int i = 0; i < COUNT; i++)
+        ck_assert(client_send_frame(&clients[i], FRAME_BINARY | 0x40, packed->data,
+                                    packed->size));
+    AWAIT(rig_counts(&rig).received_bytes_total >= sent);
+    ck_assert_uint_lt(rig_counts(&rig).pending_request_bytes, 2 * MIB);
+    rig_release(&rig);
+    for (int i = 0; i < COUNT; i++) {
+        client_expect(&clients[i], LOGIN_OK);
+        client_free(&clients[i]);
+    }
+    blob_put(packed);
+    ws_codec_free(codec);
+    close_all();
+}
+END_TEST
+
 START_TEST(clients_wait_for_their_own_replies_at_the_request_budget)
 {
     enum { COUNT = 8, EACH = 4 };
@@ -562,6 +591,7 @@ suite_memory(void)
     tcase_add_test(t, largest_backlog_is_evicted_at_the_output_budget);
     tcase_add_test(t, large_request_waits_for_memory_and_evicts_an_idle_sender);
     tcase_add_test(t, clients_wait_for_their_own_replies_at_the_request_budget);
+    tcase_add_test(t, compressed_messages_wait_while_the_request_budget_is_exhausted);
     tcase_add_test(t, small_requests_do_not_starve_a_large_request);
     tcase_add_test(t, unread_replies_do_not_block_other_clients);
     tcase_add_test(t, unread_replies_count_as_pending_output);
