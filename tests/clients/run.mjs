@@ -19,9 +19,8 @@ const LANGUAGES = {
     tests: [],
   },
   javascript: {
-    isPending: true,
     driver: [process.execPath, built("clients/javascript/driver.mjs")],
-    tests: [],
+    tests: [[process.execPath, "library.test.mjs"]],
   },
   python: {
     driver: [built("clients/python/venv/bin/python"), join(root, "tests/clients/python/driver.py")],

@@ -1,16 +1,28 @@
-// A Connection is one WebSocket. A Reconnector opens a new Connection whenever the previous one ends, until it is stopped.
+// A Connection is one WebSocket. A Reconnector opens a new Connection whenever the previous one ends, until it is
+// stopped. Publishers, consumer sessions and control requests each have a Reconnector.
 import dns from "node:dns";
 import { setTimeout as sleep } from "node:timers/promises";
 import WebSocket from "ws";
-import { Code, HoldfastError, serverError } from "./errors.js";
+import { Code, HoldfastError } from "./errors.js";
 
 const MAX_IDLE_INTERVALS = 3;
 const MIN_BACKOFF_MS = 100;
 const MAX_BACKOFF_MS = 3000;
 const STABLE_MS = 5000;
-// The errors after which a new connection may succeed, such as a session that cannot be resumed, an oversize message or
-// a busy server.
-const RETRYABLE = [109, 500, 501, 502, 503, 504, 505, 620, Code.TOO_LARGE, Code.CERTIFICATE, Code.CONNECTION];
+const WARNING_INTERVAL_MS = 60000;
+// A node that is catching up may not know a queue yet, so several nodes must report that the queue does not exist.
+const MIN_MISSING_REPORTS = 3;
+const CLIENT_LIMIT = 620;
+export const CANNOT_RESUME = 109;
+
+/** Returns true for the codes of a temporary server failure. */
+export const isTransient = (code) => code >= 500 && code <= 505;
+
+/** Returns true if a new connection may succeed after one that ended with this code. */
+const isRetryable = (code) =>
+  isTransient(code) || [CANNOT_RESUME, CLIENT_LIMIT, Code.TOO_LARGE, Code.CERTIFICATE, Code.CONNECTION].includes(code);
+
+export const serverError = (reply) => new HoldfastError(reply.code, reply.reason);
 
 /** Like setTimeout, but takes seconds and never fires for Infinity (setTimeout would fire immediately). */
 export const after = (secs, action) => (secs * 1000 < 2 ** 31 ? setTimeout(action, secs * 1000) : undefined);
@@ -47,7 +59,7 @@ class Connection {
     socket.on("pong", () => (this.#idleIntervals = 0));
     socket.on("message", (data) => this.#receive(data));
     socket.on("unexpected-response", (_, { statusCode }) => {
-      if (statusCode === 400) fail(Code.NO_SUCH_QUEUE, "the queue does not exist");
+      if (statusCode === 400) fail(Code.NO_SUCH_QUEUE, "HTTP status 400");
       else fail(Code.CONNECTION, `HTTP status ${statusCode}`);
     });
     socket.on("error", (/** @type {NodeJS.ErrnoException} */ { code, message }) => {
@@ -58,7 +70,7 @@ class Connection {
     this.ended = new Promise((resolve) =>
       socket.on("close", (code) => {
         clearInterval(heartbeatTimer);
-        if (code === 1009) fail(Code.TOO_LARGE, "the message is longer than the queue's max-ws-msg-len");
+        if (code === 1009) fail(Code.TOO_LARGE, "the message is too large");
         else fail(Code.CONNECTION, "the connection was closed");
         resolve(this.#error);
       }),
@@ -71,6 +83,13 @@ class Connection {
     this.#socket.send(text);
   }
 
+  /** Sends a ping at this interval for the rest of the connection's life. */
+  pingEvery(secs) {
+    const timer = setInterval(() => this.#socket.ping(), secs * 1000);
+    this.ended.then(() => clearInterval(timer));
+  }
+
+  /** Closes the connection at once. The first error becomes the result of `ended`. */
   end(error) {
     this.#error ??= error;
     this.#socket.terminate();
@@ -93,20 +112,25 @@ class Connection {
 /**
  * Maintains a logged-in connection, and reconnects with exponential backoff.
  *
- * role is a Publisher or a Consumer. Its login() returns the login request, and its loggedIn(connection, reply) and
- * lost(error) are called when a connection starts and ends. Without a role, the object only checks that the queue is
- * reachable and then stops.
+ * `target` is { kind, name } for a queue or topic, and undefined for a control connection. `role` uses the connection:
+ * its login() returns the additional fields of the login request, and its loggedIn(connection, reply) and lost(error)
+ * are called when a connection starts and ends.
  */
 export class Reconnector {
-  #options;
+  lastError;
+  #config;
+  #target;
   #role;
   #connection;
-  #outage;
-  #lastError;
+  #outageTimer;
+  #missingReports = 0;
+  #warnedAt = -Infinity;
+  #isOutageLogged = false;
   #stopped = new AbortController();
 
-  constructor(options, role) {
-    this.#options = options;
+  constructor(config, target, role) {
+    this.#config = config;
+    this.#target = target;
     this.#role = role;
     /** Resolves with the error that stopped the reconnection loop, or with null after a normal stop. */
     this.done = this.#run();
@@ -117,47 +141,82 @@ export class Reconnector {
     this.#connection.end(error ?? new HoldfastError(Code.CLOSED, "closed"));
   }
 
-  emit(type, details) {
-    // The call is deferred so that the listener can safely throw or call the library.
-    queueMicrotask(() => this.#options.listener?.({ type, ...details }));
+  get #label() {
+    return this.#target ? `${this.#target.kind} "${this.#target.name}"` : "control connection";
   }
 
   async #run() {
-    const { urls } = this.#options;
+    const { urls, outageTimeout } = this.#config;
     const { signal } = this.#stopped;
+    const path = this.#target ? encodeURIComponent(this.#target.name) : "$control";
     let backoff = MIN_BACKOFF_MS;
     for (let attempt = Math.floor(Math.random() * 2 ** 16); !signal.aborted; attempt++) {
-      this.#outage ??= after(this.#options.outageTimeout, () => this.#onOutageTimeout());
-      const url = urls[attempt % urls.length];
+      this.#outageTimer ??= after(outageTimeout, () => this.stop(this.timeoutError(outageTimeout)));
+      const url = `${urls[attempt % urls.length]}/${path}`;
       const rotation = Math.floor(attempt / urls.length) + (attempt % urls.length);
       const began = performance.now();
-      this.#connection = new Connection(url, rotation, this.#options, (open) => this.#logIn(open, url));
-      const error = (this.#lastError = await this.#connection.ended);
-      if (!RETRYABLE.includes(error.code) || (!this.#role && error.code === Code.CERTIFICATE)) this.stop(error);
-      this.#role?.lost(error);
+      this.#connection = new Connection(url, rotation, this.#config, (open) => this.#logIn(open, url));
+      const error = (this.lastError = await this.#connection.ended);
+      if (this.#isPermanent(error)) this.stop(this.#explain(error));
+      this.#role.lost(error);
       if (signal.aborted) break;
-      this.emit("disconnected", { url, error });
-      if (this.#connection.replies > 1 || performance.now() - began > STABLE_MS) backoff = MIN_BACKOFF_MS;
+      const wasStable = this.#connection.replies > 0 && performance.now() - began > STABLE_MS;
+      this.#reportDisconnection(url, error, wasStable);
+      if (wasStable || this.#connection.replies > 1) backoff = MIN_BACKOFF_MS;
       await sleep(backoff * (0.5 + Math.random() / 2), null, { signal }).catch(() => {});
       backoff = Math.min(2 * backoff, MAX_BACKOFF_MS);
     }
-    clearTimeout(this.#outage);
+    clearTimeout(this.#outageTimer);
     return signal.reason.error;
   }
 
+  /** Returns the error for an operation that has not succeeded within the time, with the last failure as its cause. */
+  timeoutError(secs) {
+    const cause = this.lastError;
+    const reason = `${this.#label}: no response for ${secs} s${cause ? `: ${cause.reason}` : ""}`;
+    return new HoldfastError(Code.TIMEOUT, reason, { cause });
+  }
+
   #logIn(connection, url) {
-    if (!this.#role) return this.stop();
-    connection.request(JSON.stringify(this.#role.login()), (reply) => {
+    connection.request(JSON.stringify({ ...this.#config.login, ...this.#role.login() }), (reply) => {
       if (reply.code) return connection.end(serverError(reply));
-      clearTimeout(this.#outage);
-      this.#outage = undefined;
-      this.emit("connected", { url });
+      clearTimeout(this.#outageTimer);
+      this.#outageTimer = undefined;
+      this.#missingReports = 0;
+      if (this.#isOutageLogged) this.#config.log("info", `${this.#label}: connected to ${url}`);
+      this.#isOutageLogged = false;
+      if (this.#target) this.#config.emit({ type: "connected", queue: this.#target.name, url });
       this.#role.loggedIn(connection, reply);
     });
   }
 
-  #onOutageTimeout() {
-    const cause = this.#lastError?.reason ?? "no response";
-    this.stop(new HoldfastError(Code.TIMEOUT, `no connection for ${this.#options.outageTimeout} s: ${cause}`));
+  #isPermanent({ code }) {
+    if (code !== Code.NO_SUCH_QUEUE) return !isRetryable(code);
+    return ++this.#missingReports >= Math.max(MIN_MISSING_REPORTS, this.#config.urls.length);
+  }
+
+  /** Adds the names and the remedy to a permanent error. */
+  #explain(error) {
+    const { kind, name } = this.#target ?? {};
+    const key = `the access key "${this.#config.login.username}"`;
+    const method = kind === "topic" ? "declareTopic" : "declareQueue";
+    const reason = {
+      [Code.WRONG_LOGIN]: `${key} does not exist or its secret is wrong`,
+      [Code.FORBIDDEN]: `${this.#label}: ${key} lacks a permission: ${error.reason}`,
+      [Code.NO_SUCH_QUEUE]:
+        name &&
+        `the ${this.#label} does not exist: call client.${method}("${name}") or run holdfastctl ${kind} declare ${name}`,
+    }[error.code];
+    return new HoldfastError(error.code, reason ?? `${this.#label}: ${error.reason}`);
+  }
+
+  /** Reports every failure to the listener, but logs only the start of an outage and then one failure per minute. */
+  #reportDisconnection(url, error, wasStable) {
+    this.#config.emit({ type: "disconnected", queue: this.#target?.name, url, error });
+    if (error.code === Code.NO_SUCH_QUEUE) return;
+    if (!wasStable && performance.now() - this.#warnedAt < WARNING_INTERVAL_MS) return;
+    this.#warnedAt = performance.now();
+    this.#isOutageLogged = true;
+    this.#config.log("warn", `${this.#label}: ${error.reason}; reconnecting`);
   }
 }

@@ -1,179 +1,220 @@
-// One consumer session. A message is in flight from its delivery until the server confirms its settlement, which is an
-// ack or a nack.
-import { Code, HoldfastError, serverError } from "./errors.js";
-import { Reconnector, after } from "./connection.js";
+// Runs an application's handler for the messages of one session.
+//
+// A consumer has `concurrency` slots. A call of the handler occupies one slot until the handler has returned and its
+// messages are settled. That also applies after the call was cancelled, because JavaScript cannot interrupt a function.
+// The capacity that the consumer offers to the server covers only the unsettled messages and the free slots, so the
+// consumer never holds a message that it cannot start. A handler for single messages is a batch handler with size 1.
+import { inspect } from "node:util";
+import { after } from "./connection.js";
+import { Code, HoldfastError, Reject, Retry, check, checkNoOthers, describe } from "./errors.js";
+import { Message, Settlement } from "./message.js";
+import { Session } from "./session.js";
 
-const CANNOT_RESUME = 109;
-const NOT_IN_FLIGHT = 301;
-const CANNOT_BE_DEAD_LETTER = 305;
-const RESUME_TIMEOUT_MS = 5000;
-const MAX_RETRY_DELAY_SECS = 300;
-const REASON_BYTES = 256;
-
-class Rejection extends Error {}
-export const reject = (reason) => new Rejection(reason);
-
-/** Converts an error to a reason that the server accepts: one line of valid UTF-8 with at most REASON_BYTES bytes. */
-function reasonOf(error) {
-  const line = String(error?.message || error).replace(/\p{Cc}/gu, " ");
-  const bytes = Buffer.alloc(REASON_BYTES);
-  return bytes.toString("utf8", 0, bytes.write(line));
+/** Validates the arguments of consume() or consumeBatch(), and returns the options of a Consumer. */
+export function readConsumeOptions(handler, given, isBatch) {
+  const operation = isBatch ? "consumeBatch" : "consume";
+  const { concurrency = 1, timeout = Infinity, manualAck = false, ...others } = given;
+  const { maxSize = 10, maxWait = 1, ...unknown } = others;
+  check(typeof handler === "function", `the first argument of ${operation} must be the handler function`);
+  checkNoOthers(isBatch ? unknown : others, operation);
+  for (const [name, value] of Object.entries({ concurrency, maxSize })) {
+    check(Number.isInteger(value) && value > 0, `${name} must be a positive integer, but is ${value}`);
+  }
+  check(typeof timeout === "number" && timeout > 0, `timeout must be a positive number of seconds, but is ${timeout}`);
+  check(Number.isFinite(maxWait) && maxWait >= 0, `maxWait must be a number of seconds, but is ${maxWait}`);
+  return { handler, concurrency, timeout, manualAck, isBatch, maxSize: isBatch ? maxSize : 1, maxWait };
 }
 
-const decode = (frame) => ({
-  id: frame.id,
-  body: frame.type === 2 ? Buffer.from(frame.body, "base64") : frame.body,
-  key: frame.publisherkey,
-  attributes: frame.attributes ?? {},
-  traceparent: frame.attributes?.traceparent,
-  deliveries: frame.deliveries ?? 1,
-  receivedAt: new Date(frame.recdat * 1000),
-  sequenceNumber: frame.sequence_number,
-  kind: frame.kind,
-  topic: frame.topic,
-  acceptedAt: frame.accepted_at && new Date(frame.accepted_at),
-  replayed: frame.replayed ?? false,
-  deadDeliveries: frame.dead_deliveries,
-  deadReason: frame.dead_reason,
-  deadAt: frame.dead_at && new Date(frame.dead_at),
-});
+/** One call of the handler. */
+class Call {
+  controller = new AbortController();
+  hasReturned = false;
+  timer;
 
-/** Returns true if a delivery is the new attempt after a requested retry, as opposed to a replay after a resume. */
-const isRetry = ({ settlement, message }, redelivery) =>
-  settlement?.retry !== undefined && redelivery.deliveries > message.deliveries;
+  constructor(deliveries) {
+    this.unsettled = new Set(deliveries);
+    const others = deliveries.length > 1 ? ` and ${deliveries.length - 1} more` : "";
+    this.label = `message ${deliveries[0].frame.id}${others}`;
+  }
+}
 
 export class Consumer {
+  isStopping = false;
+  #config;
+  #queue;
   #options;
-  #reconnector;
-  #connection; // set from login until logout or disconnection
   #session;
-  // Maps message ids to { message, settlement, redelivery }.
-  #inFlight = new Map();
-  #waiting = []; // entries that wait for a handler because the handlers of a lost session still use the capacity
-  #running = 0;
-  #isStopping = false;
-  #isCatchingUp = false; // true while settlements are deferred until the replay shows which of them took effect
-  #deadline;
+  #calls = new Set();
+  #callOf = new Map(); // Maps each unsettled delivery to its call.
+  #waiting = []; // The deliveries of the next batch.
+  #batchTimer;
+  #graceTimer;
+  // The server delivered a message although no slot was free. It may not count a message that a handler still works on,
+  // for example one that was deleted during an outage. The capacity is 0 until a slot is free.
+  #isOverrun = false;
+  #onDrained;
 
-  constructor(options) {
+  constructor(config, queue, options) {
+    this.#config = config;
+    this.#queue = queue;
     this.#options = options;
-    this.#reconnector = new Reconnector(options, this);
-    /** Resolves with the error that stopped the consumer, or with null after a normal stop. */
-    this.done = this.#reconnector.done.finally(() => {
-      this.#waiting = [];
-      clearTimeout(this.#deadline);
+    let onLogin;
+    /** Resolves at the first login. */
+    this.started = new Promise((resolve) => (onLogin = resolve));
+    /** Resolves when the consumer has stopped and no longer waits for any handler. */
+    this.drained = new Promise((resolve) => (this.#onDrained = resolve));
+    this.#session = new Session(config, queue, {
+      capacity: () => this.#capacity(),
+      onLogin,
+      onDelivery: (delivery) => this.#onDelivery(delivery),
+      onRevocation: (delivery, error) => this.#onRevocation(delivery, error),
+    });
+    /** Resolves with the error that ended the consumer, or with null after a normal stop. */
+    this.ended = this.#session.done.then((error) => {
+      this.#returnWaiting();
+      this.#abandonCalls(error);
+      return error;
+    });
+    this.drained.then(() => this.#session.close());
+  }
+
+  /** Takes no more messages, waits for the handlers during the grace period, and then requeues what is left. */
+  stop() {
+    if (this.isStopping) return;
+    this.isStopping = true;
+    this.#returnWaiting();
+    if (this.#calls.size === 0) return this.#onDrained();
+    const { gracePeriod, log } = this.#config;
+    this.#graceTimer = after(gracePeriod, () => {
+      const reason = `the grace period of ${gracePeriod} s has ended`;
+      log("warn", `queue "${this.#queue}": ${reason}; requeuing ${this.#callOf.size} unfinished messages`);
+      this.#abandonCalls(new HoldfastError(Code.CLOSED, reason));
     });
   }
 
-  stop() {
-    if (this.#isStopping) return;
-    this.#isStopping = true;
-    const late = new HoldfastError(Code.TIMEOUT, "stopped with unacknowledged messages, which may be redelivered");
-    this.#deadline = after(this.#options.closeTimeout, () => this.#reconnector.stop(late))?.unref();
-    // The protocol has no capacity 0. With capacity 1, no new message arrives until the last ack, and the logout
-    // follows that ack immediately.
-    this.#connection?.request('{"capacity":1}');
-    this.#advance();
+  #capacity() {
+    if (this.isStopping || this.#isOverrun) return 0;
+    const { concurrency, maxSize } = this.#options;
+    return this.#callOf.size + (concurrency - this.#calls.size) * maxSize;
   }
 
-  login() {
-    const capacity = this.#isStopping ? 1 : this.#options.capacity;
-    const resume = this.#session && { sessionid: this.#session.id, replay: true };
-    return { ...this.#options.logins.subscriber, capacity, ...resume };
+  // --- Starting calls ---
+
+  #onDelivery(delivery) {
+    const { concurrency, maxSize, maxWait } = this.#options;
+    this.#waiting.push(delivery);
+    if (this.#calls.size === concurrency) this.#isOverrun = true;
+    if (this.isStopping || this.#isOverrun) this.#returnWaiting();
+    else if (this.#waiting.length === maxSize) this.#startCall();
+    else this.#batchTimer ??= after(maxWait, () => this.#startCall());
   }
 
-  loggedIn(connection, reply) {
-    this.#connection = connection;
-    this.#session = { id: reply.sessionid, hasReceived: this.#session !== undefined };
-    connection.onPush = (frame) => frame.body !== undefined && this.#deliver(decode(frame));
-    // The reply to a capacity request marks the end of the replay. The request is also needed if stop() was called
-    // during the login.
-    this.#isCatchingUp = this.#isStopping || [...this.#inFlight.values()].some((entry) => entry.settlement);
-    if (this.#isCatchingUp) connection.request(`{"capacity":${this.login().capacity}}`, () => this.#caughtUp());
+  #takeWaiting() {
+    clearTimeout(this.#batchTimer);
+    this.#batchTimer = undefined;
+    return this.#waiting.splice(0);
   }
 
-  #caughtUp() {
-    this.#isCatchingUp = false;
-    for (const entry of this.#inFlight.values()) if (entry.settlement) this.#sendSettlement(entry);
-    this.#advance();
+  #returnWaiting() {
+    for (const delivery of this.#takeWaiting()) this.#session.settle(delivery, Settlement.UNSEEN);
+    this.#session.update();
   }
 
-  lost(error) {
-    this.#connection = undefined;
-    // the server redelivers these messages
-    for (const { message } of this.#waiting.splice(0)) this.#inFlight.delete(message.id);
-    if (error.code === CANNOT_RESUME) {
-      // The server may not have noticed yet that the old connection is closed, so retry for a while. The server does
-      // not save a session that never received a message, so such a session is abandoned immediately.
-      const since = (this.#session.refusedAt ??= performance.now());
-      if (!this.#session.hasReceived || performance.now() - since > RESUME_TIMEOUT_MS) {
-        this.#session = undefined;
-        this.#reconnector.emit("session-lost", { error });
-      }
+  async #startCall() {
+    const deliveries = this.#takeWaiting();
+    if (deliveries.length === 0) return;
+    const { handler, timeout, manualAck, isBatch } = this.#options;
+    const call = new Call(deliveries);
+    const { signal } = call.controller;
+    const messages = deliveries.map(
+      (delivery) => new Message(this.#queue, delivery.frame, signal, (how) => this.#settle(delivery, how)),
+    );
+    this.#calls.add(call);
+    for (const delivery of deliveries) this.#callOf.set(delivery, call);
+    call.timer = after(timeout, () => this.#onTimeout(call));
+    this.#session.update();
+    try {
+      await null; // The handler starts after the session has processed the frame, so that it can call the library.
+      const invoke = () => (isBatch ? handler(messages, signal) : handler(messages[0]));
+      await this.#config.telemetry.process(this.#queue, messages, isBatch, invoke);
+      if (!manualAck) this.#settleAll(call, Settlement.ACK);
+    } catch (error) {
+      this.#onFailure(call, error);
     }
-    if (this.#isStopping && this.#inFlight.size === 0) this.#reconnector.stop();
+    call.hasReturned = true;
+    this.#releaseIfFinished(call);
   }
 
-  #deliver(message) {
-    if (!this.#connection) return; // the logout requeues the message
-    this.#session.hasReceived = true;
-    const known = this.#inFlight.get(message.id);
-    if (known && !(this.#isCatchingUp && isRetry(known, message))) {
-      known.redelivery = message;
+  // --- Ending calls ---
+
+  #onFailure(call, error) {
+    if (error instanceof Retry) return this.#settleAll(call, Settlement.retry(error.message, error.after));
+    if (error instanceof Reject) return this.#settleAll(call, Settlement.reject(error.message));
+    const { aborted, reason } = call.controller.signal;
+    if (aborted && (error === reason || error?.name === "AbortError")) return; // The cancellation has been logged.
+    this.#config.log("error", `queue "${this.#queue}": the handler failed on ${call.label}: ${inspect(error)}`);
+    this.#settleAll(call, Settlement.retry(describe(error)));
+  }
+
+  #onTimeout(call) {
+    const reason = `the handler timed out after ${this.#options.timeout} s`;
+    this.#config.log("error", `queue "${this.#queue}": ${reason} on ${call.label}`);
+    this.#settleAll(call, Settlement.retry(`TimeoutError: ${reason}`));
+    call.controller.abort(new HoldfastError(Code.TIMEOUT, reason));
+  }
+
+  /** A call is cancelled when it loses its last unsettled message, so that the rest of a batch can still succeed. */
+  #onRevocation(delivery, error) {
+    const call = this.#callOf.get(delivery);
+    if (!call) {
+      this.#waiting = this.#waiting.filter((other) => other !== delivery);
       return;
     }
-    const entry = { message };
-    this.#inFlight.set(message.id, entry);
-    this.#waiting.push(entry);
-    this.#advance();
+    this.#detach(call, delivery);
+    if (call.unsettled.size === 0) call.controller.abort(error);
   }
 
-  #advance() {
-    while (this.#waiting.length > 0 && this.#running < this.#options.capacity) this.#handle(this.#waiting.shift());
-    if (!this.#isStopping || this.#running > 0 || (this.#connection && this.#isCatchingUp)) return;
-    if (this.#connection) this.#connection.request('{"logout":true}', () => this.#reconnector.stop());
-    else if (this.#inFlight.size === 0) this.#reconnector.stop();
-    this.#connection = undefined;
-  }
-
-  async #handle(entry) {
-    const { id, deliveries } = entry.message;
-    const { handler, retryDelay } = this.#options;
-    this.#running++;
-    try {
-      await Promise.resolve(entry.message).then(handler); // deferred, so that the handler can safely call the library
-      entry.settlement = { id, ack: 1 };
-    } catch (error) {
-      const doubled = retryDelay * 2 ** Math.min(deliveries - 1, 10);
-      const retry = Math.max(retryDelay, Math.min(doubled, MAX_RETRY_DELAY_SECS));
-      entry.settlement = {
-        id,
-        ack: 0,
-        reason: reasonOf(error),
-        retry: error instanceof Rejection ? undefined : retry,
-      };
-      this.#reconnector.emit("handler-failed", { error });
+  /** Cancels all calls, requeues their messages and stops waiting for them. */
+  #abandonCalls(error) {
+    clearTimeout(this.#graceTimer);
+    for (const call of this.#calls) {
+      clearTimeout(call.timer);
+      this.#settleAll(call, Settlement.REQUEUE);
+      call.controller.abort(error);
     }
-    this.#running--;
-    if (!this.#isCatchingUp) this.#sendSettlement(entry);
-    this.#advance();
+    this.#calls.clear();
+    this.#onDrained();
   }
 
-  #sendSettlement(entry) {
-    entry.redelivery = undefined;
-    this.#connection?.request(JSON.stringify(entry.settlement), (reply) => this.#onReply(entry, reply));
+  #settleAll(call, settlement) {
+    for (const delivery of call.unsettled) this.#settle(delivery, settlement);
   }
 
-  #onReply(entry, reply) {
-    const { settlement, redelivery } = entry;
-    if (reply.code === CANNOT_BE_DEAD_LETTER) {
-      entry.settlement = { id: settlement.id, ack: 1 };
-      return this.#sendSettlement(entry);
+  /** Returns false, and does nothing, if the delivery has already been settled or revoked. */
+  #settle(delivery, settlement) {
+    const call = this.#callOf.get(delivery);
+    if (!call) return false;
+    this.#session.settle(delivery, settlement);
+    this.#detach(call, delivery);
+    return true;
+  }
+
+  #detach(call, delivery) {
+    this.#callOf.delete(delivery);
+    call.unsettled.delete(delivery);
+    this.#session.update();
+    this.#releaseIfFinished(call);
+  }
+
+  #releaseIfFinished(call) {
+    if (!call.hasReturned || call.unsettled.size > 0) return;
+    clearTimeout(call.timer);
+    this.#calls.delete(call);
+    this.#isOverrun = false;
+    this.#session.update();
+    if (this.isStopping && this.#calls.size === 0) {
+      clearTimeout(this.#graceTimer);
+      this.#onDrained();
     }
-    if (reply.code && reply.code !== NOT_IN_FLIGHT) return this.#connection?.end(serverError(reply));
-    this.#inFlight.delete(settlement.id);
-    // A delivery that arrived while the settlement was pending is only a replay, unless the server rejected the
-    // settlement or the delivery is the requested retry.
-    if (redelivery && (reply.code === NOT_IN_FLIGHT || isRetry(entry, redelivery))) this.#deliver(redelivery);
   }
 }

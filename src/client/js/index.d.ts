@@ -1,97 +1,291 @@
-// All times are in seconds.
+// The API of the Holdfast client library. All times are in seconds. Every failure is a HoldfastError.
 
-/** Resolves when the queue is reachable at one of the addresses. publish() and consume() log in on first use. */
-export function connect(addresses: string | string[], options: ConnectOptions): Promise<Queue>;
+/**
+ * Returns a client after one of the nodes has accepted the access key. One client serves any number of queues and
+ * topics, so an application normally needs only one.
+ *
+ * @example
+ * const client = await connect(); // Uses HOLDFAST_URL, HOLDFAST_ACCESS_KEY and HOLDFAST_CA.
+ * const jobs = await client.declareQueue("jobs");
+ * await jobs.publish({ to: "ada@example.org" });
+ * await jobs.consume((message) => console.log(message.json()));
+ */
+export function connect(options?: ConnectOptions): Promise<Client>;
 
-/** Returns an error that a handler can throw to dead-letter its message. */
-export function reject(reason: string): Error;
+export interface ConnectOptions {
+  /** The nodes as `wss://HOST:PORT`, in an array or separated by commas. The default is HOLDFAST_URL. */
+  urls?: string | string[];
+  /** The access key, as `ID:SECRET` or as an object. The default is HOLDFAST_ACCESS_KEY. */
+  accessKey?: string | { id: string; secret: string };
+  /** The CA to trust, as the path or contents of a PEM file. The default is HOLDFAST_CA, or else Node's own CAs. */
+  ca?: string | Uint8Array;
+  /** The name under which operators see this client. The default is `HOSTNAME:PID`. */
+  name?: string;
+  /** Receives handler failures, outages and lost sessions. By default they are written to standard error. */
+  logger?: Logger;
+  /** Receives every connection event, for example to update a health check. */
+  listener?: (event: ClientEvent) => void;
+  /** Whether to create OpenTelemetry spans if `@opentelemetry/api` is installed. The default is true. */
+  telemetry?: boolean;
+  /** The time limit for connect() and for each declaration. The default is 15. */
+  connectTimeout?: number;
+  /** How long publishers and consumers try to reconnect before they fail. The default is no limit. */
+  outageTimeout?: number;
+  /** How long a shutdown waits for running handlers before it cancels them. The default is 20. */
+  gracePeriod?: number;
+  /** How long a shutdown then waits for the confirmation of acks and publishes. The default is 10. */
+  closeTimeout?: number;
+  /** The maximum number of messages that are sent but not confirmed, for each destination. The default is 1000. */
+  maxPending?: number;
+  /** The heartbeat interval. A connection is replaced after three intervals without input. The default is 2. */
+  heartbeat?: number;
+}
 
-export interface Queue {
-  /** Resolves with the message id when the cluster confirms the message. Messages are stored in call order. */
-  publish(body: string | Uint8Array, options?: PublishOptions): Promise<string>;
-  /** Resolves when fewer than maxPending publishes are unconfirmed. Await it to apply back-pressure. */
-  ready(): Promise<void>;
+/** `console`, pino and winston all have this interface. */
+export interface Logger {
+  info(text: string): void;
+  warn(text: string): void;
+  error(text: string): void;
+}
+
+export interface ClientEvent {
+  /** Each failed connection attempt also reports `disconnected`. */
+  type: "connected" | "disconnected" | "session-lost";
+  /** The queue or topic of the connection. It is missing during connect() and declarations. */
+  queue?: string;
+  url?: string;
+  error?: HoldfastError;
+}
+
+export interface Client {
+  /** Returns a handle for an existing queue or subscription, without any network traffic. `T` is its JSON type. */
+  queue<T = any>(name: string): Queue<T>;
+  /** Returns a handle for an existing topic, without any network traffic. */
+  topic<T = any>(name: string): Topic<T>;
   /**
-   * Calls the handler for each message until close() is called or the signal aborts. If the handler returns, the
-   * message is acknowledged. If it throws, the message is retried later.
+   * Creates the queue if it does not exist, which requires the admin permission. An existing queue is never changed.
+   * If its settings differ from the requested ones, the library logs a warning.
    */
-  consume(options: ConsumeOptions, handler: (message: Message) => unknown): Promise<void>;
+  declareQueue<T = any>(name: string, settings?: Settings): Promise<Queue<T>>;
+  /** Creates the topic if it does not exist, in the same way as declareQueue(). */
+  declareTopic<T = any>(name: string, settings?: Settings): Promise<Topic<T>>;
+  /** Creates the subscription if it does not exist, in the same way as declareQueue(). */
+  declareSubscription<T = any>(name: string, options: SubscriptionOptions): Promise<Queue<T>>;
   /**
-   * Waits for running handlers, acks and publishes, then logs out. A handler may call close() but must not await it.
+   * Stops all consumers as Consumer.stop() does, waits for pending publishes, and closes the connections. Handlers may
+   * still publish while they finish. Fails with Code.TIMEOUT if something is unconfirmed after `closeTimeout`.
+   * A handler may call close() but must not await it.
    */
   close(): Promise<void>;
 }
 
-export type Login = { username: string; password: string };
+/** The settings of holdfastctl(8), such as `maxRetries` for `max-retries`. Both spellings are accepted. */
+export interface Settings {
+  /** The number of retries after which a message is dead-lettered. The default is 20, and 0 means no limit. */
+  maxRetries?: number;
+  /** The delay of the first retry. It doubles with each retry, up to `retryDelayMaxSecs`. */
+  retryDelaySecs?: number;
+  retryDelayMaxSecs?: number;
+  /** The server revokes a message that has been in flight for this long. The default is 0, which means never. */
+  ackTimeoutSecs?: number;
+  /** The server disconnects a consumer that has sent no heartbeat for this long. The default is 300. */
+  consumerTimeoutSecs?: number;
+  /** The durability of messages that specify none. The default is 2. */
+  defaultDurability?: 0 | 1 | 2;
+  /** With `ordered`, the messages of one message key are handled one at a time and in order. */
+  keyMode?: "none" | "ordered" | "limit" | "fair";
+  [setting: string]: unknown;
+}
 
-export interface ConnectOptions {
-  /** The path of a JSON credentials file, or the parsed contents of such a file. */
-  login: string | Login | { publisher?: Login; subscriber?: Login };
-  /** The certificate authority to trust, as the path or the contents of a PEM file. */
-  ca?: string | Uint8Array;
-  /** Receives connection events and handler failures. */
-  listener?: (event: QueueEvent) => void;
-  /** How long connect() tries to reach the queue. The default is 15. */
-  connectTimeout?: number;
-  /** How long publishers and consumers try to reconnect before they fail. The default is no limit. */
-  outageTimeout?: number;
-  /** How long close() waits for handlers and confirmations. The default is 30. */
-  closeTimeout?: number;
-  /** The maximum number of publishes that are sent but not confirmed. The default is 1000. */
-  maxPending?: number;
-  /** The heartbeat interval. A connection is closed after three intervals without input. The default is 2. */
-  heartbeat?: number;
+export interface SubscriptionOptions extends Settings {
+  /** The name of the topic. */
+  topic: string;
+  /** Selects messages of these kinds. The default is all kinds. */
+  kinds?: string[];
+  /** Selects messages whose subject starts with this path. */
+  prefix?: string;
+  /** Starts a new subscription with the archived messages since this time, such as "2h ago". */
+  from?: string;
+}
+
+/** A string is sent as text and a Uint8Array as binary data. Any other value is sent as JSON. */
+export type Body<T> = T | string | Uint8Array;
+
+export interface Topic<T = any> {
+  readonly name: string;
+  /**
+   * Resolves with the message id when the cluster has confirmed the message. Messages are stored once and in call
+   * order. During an outage, the call waits unless `signal` or `outageTimeout` ends it.
+   */
+  publish(body: Body<T>, options?: PublishOptions): Promise<string>;
+  /**
+   * Publishes the messages in order, without waiting for each confirmation. Resolves with one result for each message,
+   * so check each for an `error`. `options` has the defaults for all messages.
+   */
+  publishMany(messages: Iterable<{ body: Body<T> } & PublishOptions>, options?: PublishOptions): Promise<PublishResult[]>;
+  /** Resolves when fewer than `maxPending` messages are unconfirmed. A loop that does not await publish() needs it. */
+  ready(): Promise<void>;
 }
 
 export interface PublishOptions {
+  /** The message key, of 1 to 128 bytes. The queue's `key-mode` determines its effect. */
   key?: string;
   attributes?: Record<string, string>;
-  traceparent?: string;
+  /** The time before the first delivery, up to 365 days. The default is the queue's `delay-secs`. */
   delay?: number;
+  /** The time after which the message expires. */
   ttl?: number;
+  /** 0: in the leader's memory. 1: written by a quorum. 2: fsynced by a quorum. The default is the queue's. */
   durability?: 0 | 1 | 2;
+  /** From 1 (first) to 16. The default is 8. */
   priority?: number;
-  dedupid?: string;
+  /** Another publish with this id within the queue's `dedup-window-secs` stores nothing and returns the first id. */
+  dedupId?: string;
+  /** A label that subscriptions can filter on, such as "article". */
   kind?: string;
-  topic?: string;
+  /** A path that subscriptions can filter on, such as "news/sport". */
+  subject?: string;
+  /** Encodes even a string body as JSON. */
+  json?: boolean;
   /** Aborts the publish with Code.TIMEOUT. The message is not resent, but it may already be stored. */
   signal?: AbortSignal;
 }
 
-export type ConsumeOptions = { capacity?: number; retryDelay?: number; signal?: AbortSignal };
+export type PublishResult = { id: string; error?: undefined } | { id?: undefined; error: HoldfastError };
 
-export interface Message {
-  id: string;
-  body: string | Uint8Array;
-  key?: string;
-  attributes: Record<string, string>;
-  traceparent?: string;
-  deliveries: number;
-  receivedAt: Date;
-  // The remaining fields apply to messages that were published to a topic.
-  sequenceNumber?: number;
-  kind?: string;
-  topic?: string;
-  acceptedAt?: Date;
-  replayed: boolean;
-  deadDeliveries?: number;
-  deadReason?: string;
-  deadAt?: Date;
+export interface Queue<T = any> extends Topic<T> {
+  /**
+   * Starts a consumer that calls the handler for each message, and resolves when the consumer has logged in.
+   *
+   * If the handler returns, the message is acknowledged. If it throws Reject, the message is dead-lettered. If it
+   * throws Retry or any other error, the message is retried. Other errors are also logged.
+   */
+  consume(handler: (message: Message<T>) => unknown, options?: ConsumeOptions): Promise<Consumer>;
+  /**
+   * Starts a consumer that calls the handler with several messages at a time. The handler's result applies to all
+   * messages that it has not settled individually.
+   */
+  consumeBatch(
+    handler: (messages: Message<T>[], signal: AbortSignal) => unknown,
+    options?: BatchOptions,
+  ): Promise<Consumer>;
 }
 
-export interface QueueEvent {
-  type: "connected" | "disconnected" | "session-lost" | "handler-failed";
-  url?: string;
-  error?: Error;
+export interface ConsumeOptions {
+  /** The maximum number of concurrent handler calls. The default is 1. */
+  concurrency?: number;
+  /** After this time, the handler's signal aborts and the message is retried. The default is no limit. */
+  timeout?: number;
+  /** If this is true, returning does not acknowledge. The message keeps its slot until the application settles it. */
+  manualAck?: boolean;
+}
+
+export interface BatchOptions extends ConsumeOptions {
+  /** The maximum number of messages in a batch. The default is 10. */
+  maxSize?: number;
+  /** How long the first message of a batch waits for more messages. The default is 1. */
+  maxWait?: number;
+}
+
+export interface Consumer {
+  /**
+   * Resolves when the consumer has been stopped. Rejects if it cannot continue, for example because its queue was
+   * deleted. If the application does not handle that rejection, Node.js ends the process.
+   */
+  readonly done: Promise<void>;
+  /**
+   * Takes no more messages and waits for the running handlers. After `gracePeriod`, it aborts their signals and
+   * requeues their messages. A handler may call stop() but must not await it.
+   */
+  stop(): Promise<void>;
+}
+
+export interface Message<T = any> {
+  readonly id: string;
+  /** The name of the queue or subscription that delivered the message. */
+  readonly queue: string;
+  readonly body: string | Uint8Array;
+  readonly key?: string;
+  readonly attributes: Record<string, string>;
+  /** The number of this delivery, starting at 1. */
+  readonly deliveries: number;
+  /** The time at which the server received the message. */
+  readonly receivedAt: Date;
+  /**
+   * Aborts when the handler's result no longer counts. The code of its `reason` is TIMEOUT after the handler's timeout,
+   * REVOKED after a revocation or a lost session, and CLOSED after the grace period of a shutdown. The handler keeps its
+   * slot until it returns. The messages of a batch share one signal.
+   */
+  readonly signal: AbortSignal;
+
+  /** The message's number in its topic. This field and the following ones exist only in messages from a topic. */
+  readonly sequenceNumber?: number;
+  readonly kind?: string;
+  readonly subject?: string;
+  readonly acceptedAt?: Date;
+  /** Whether a replay delivered the message. */
+  readonly replayed?: boolean;
+  /** The delivery count, reason and time of a message in a subscription's dead-letter queue. */
+  readonly deadDeliveries?: number;
+  readonly deadReason?: string;
+  readonly deadAt?: Date;
+
+  /** Returns the body as text. A binary body is decoded as UTF-8. */
+  text(): string;
+  /** Parses the body as JSON. Throws a SyntaxError if it is not JSON. */
+  json(): T;
+  /** Acknowledges the message. Like retry() and reject(), it returns false if the message is already settled or revoked. */
+  ack(): boolean;
+  /** Requests a new delivery, after `after` seconds or else after the queue's backoff. */
+  retry(reason?: string, options?: { after?: number }): boolean;
+  /** Dead-letters the message. */
+  reject(reason?: string): boolean;
+}
+
+/** A handler throws this to retry its message without logging an error. It counts towards `max-retries`. */
+export class Retry extends Error {
+  /** `after` is the delay, of up to 365 days. The default is the queue's backoff. */
+  constructor(reason?: string, options?: { after?: number });
+  readonly after?: number;
+}
+
+/** A handler throws this to dead-letter its message. */
+export class Reject extends Error {
+  constructor(reason?: string, options?: { cause?: unknown });
 }
 
 export class HoldfastError extends Error {
-  constructor(code: number, reason: string);
+  constructor(code: number, reason: string, options?: { cause?: unknown });
   /** A value of Code, or another code from FAILURE CODES in holdfast-protocol(7). */
-  code: number;
-  reason: string;
+  readonly code: number;
+  readonly reason: string;
 }
 
-type ServerCode = "WRONG_LOGIN" | "QUEUE_FULL" | "QUEUE_MEMORY_FULL" | "NO_SUCH_QUEUE" | "TOO_LARGE";
-type LibraryCode = "INVALID" | "CLOSED" | "TIMEOUT" | "CERTIFICATE" | "UNCERTAIN" | "CONNECTION";
-export const Code: Readonly<Record<ServerCode | LibraryCode, number>>;
+export const Code: {
+  /** The access key does not exist, or its secret is wrong. */
+  readonly WRONG_LOGIN: 107;
+  /** The queue has reached `max-messages`. */
+  readonly QUEUE_FULL: 210;
+  /** The queue has reached `max-messages-memory`. */
+  readonly QUEUE_MEMORY_FULL: 211;
+  /** The queue or topic does not exist. */
+  readonly NO_SUCH_QUEUE: 600;
+  /** The message exceeds the queue's `max-message-bytes`. */
+  readonly TOO_LARGE: 605;
+  /** The access key lacks the permission. */
+  readonly FORBIDDEN: 660;
+  /** An argument or option is invalid. */
+  readonly INVALID: 901;
+  /** The client has been closed. */
+  readonly CLOSED: 902;
+  /** A timeout expired, or the operation was cancelled. */
+  readonly TIMEOUT: 903;
+  /** The server's certificate could not be verified. */
+  readonly CERTIFICATE: 904;
+  /** The message may or may not have been stored. */
+  readonly UNCERTAIN: 905;
+  /** A connection failed. Only the listener receives this code. */
+  readonly CONNECTION: 906;
+  /** The consumer no longer has the message. This code appears as the reason of a handler's signal. */
+  readonly REVOKED: 907;
+};

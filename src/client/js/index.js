@@ -1,100 +1,64 @@
-// The public API, which index.d.ts documents.
-import { readFile } from "node:fs/promises";
-import { Consumer } from "./consumer.js";
+// The public API, which index.d.ts documents. A client owns one Publisher for each destination and one Consumer for
+// each call of consume(). The handles for queues and topics have no state of their own.
+import { after } from "./connection.js";
+import { Consumer, readConsumeOptions } from "./consumer.js";
+import { declare, runCommand } from "./control.js";
 import { Code, HoldfastError, check } from "./errors.js";
-import { Reconnector, after } from "./connection.js";
+import { encodeMessage } from "./message.js";
+import { readOptions } from "./options.js";
 import { Publisher } from "./publisher.js";
 
-export { reject } from "./consumer.js";
-export { Code, HoldfastError };
+export { Code, HoldfastError, Reject, Retry } from "./errors.js";
 
-const DEFAULTS = {
-  connectTimeout: 15,
-  outageTimeout: Infinity,
-  closeTimeout: 30,
-  maxPending: 1000,
-  heartbeat: 2,
-};
+const closedError = () => new HoldfastError(Code.CLOSED, "the client is closed");
 
-export async function connect(addresses, given = {}) {
-  const options = await readOptions(addresses, given).catch((error) => {
-    throw new HoldfastError(Code.INVALID, error.reason ?? error.message);
-  });
-  const error = await new Reconnector({ ...options, outageTimeout: options.connectTimeout }).done;
-  if (error) throw error;
-  return new Queue(options);
+export async function connect(options = {}) {
+  const config = await readOptions(options);
+  await runCommand(config);
+  return new Client(config);
 }
 
-async function readOptions(addresses, given) {
-  const urls = String(addresses).split(/\s*,\s*/);
-  for (const url of urls) check(/^wss:\/\/[^#]+$/.test(url) && new URL(url), `"${url}" is not a wss:// address`);
-  const ca = typeof given.ca === "string" ? await readFile(given.ca) : given.ca;
-  const options = { urls, ca, logins: await readLogins(given.login), listener: given.listener, ...DEFAULTS };
-  for (const name in DEFAULTS) {
-    options[name] = given[name] ?? DEFAULTS[name];
-    check(options[name] > 0, `${name} must be greater than 0`);
-  }
-  return options;
-}
-
-/** Returns the login request for each role that has credentials. */
-async function readLogins(login) {
-  if (typeof login === "string") {
-    const text = await readFile(login, "utf8");
-    try {
-      login = JSON.parse(text);
-    } catch {
-      throw new Error(`${login} is not valid JSON`); // the parser's error message could quote a password
-    }
-  }
-  const logins = {};
-  for (const role of ["publisher", "subscriber"]) {
-    const { username, password } = login?.logins?.[role] ?? login?.[role] ?? login ?? {};
-    if (username) logins[role] = { username, password, role, queuetype: "distribute" };
-  }
-  check(Object.keys(logins).length > 0, "login must contain a username for a publisher or a subscriber");
-  return logins;
-}
-
-class Queue {
-  #options;
-  #publisher;
+/** The publishers and consumers of a client. */
+class Connections {
+  #publishers = new Map();
   #consumers = new Set();
-  #closing;
   #acceptsPublishes = true;
+  #closing;
 
-  constructor(options) {
-    this.#options = options;
-    this.#publisher = new Publisher(options);
+  constructor(config) {
+    this.config = config;
   }
 
-  async publish(body, options) {
-    if (!this.#acceptsPublishes) throw new HoldfastError(Code.CLOSED, "the queue is closed");
-    check(this.#options.logins.publisher, "login has no publisher credentials");
-    return this.#publisher.publish(body, options);
+  checkOpen() {
+    if (this.#closing) throw closedError();
   }
 
-  ready() {
-    return this.#publisher.ready();
+  publisher(target) {
+    if (!this.#acceptsPublishes) throw closedError();
+    if (!this.#publishers.has(target.name)) this.#publishers.set(target.name, new Publisher(this.config, target));
+    return this.#publishers.get(target.name);
   }
 
-  async consume({ capacity = 1, retryDelay = 1, signal = undefined }, handler) {
-    if (this.#closing) throw new HoldfastError(Code.CLOSED, "the queue is closed");
-    check(this.#options.logins.subscriber, "login has no subscriber credentials");
-    check(typeof handler === "function", "consume requires options and a handler function");
-    check(
-      Number.isInteger(retryDelay) && retryDelay >= 0,
-      "retryDelay must be a non-negative integer number of seconds",
-    );
-    if (signal?.aborted) return;
-    const consumer = new Consumer({ ...this.#options, capacity, retryDelay, handler });
-    const stop = () => consumer.stop();
-    signal?.addEventListener("abort", stop);
+  /** Starts a consumer, and resolves with its public handle when it has logged in. */
+  async consume(queue, options) {
+    this.checkOpen();
+    const consumer = new Consumer(this.config, queue, options);
     this.#consumers.add(consumer);
-    const error = await consumer.done;
-    this.#consumers.delete(consumer);
-    signal?.removeEventListener("abort", stop);
-    if (error && !this.#closing) throw error; // during a close, close() reports the error
+    consumer.ended.then(() => this.#consumers.delete(consumer));
+    const loginError = await Promise.race([consumer.started, consumer.ended]);
+    if (loginError) throw loginError;
+    let stopped;
+    return {
+      done: consumer.ended.then((error) => {
+        if (error && !consumer.isStopping) throw error; // During a stop, stop() or close() reports the error.
+      }),
+      stop() {
+        consumer.stop();
+        return (stopped ??= consumer.ended.then((error) => {
+          if (error) throw error;
+        }));
+      },
+    };
   }
 
   close() {
@@ -102,17 +66,128 @@ class Queue {
   }
 
   async #close() {
-    let timer;
-    const late = new Promise((resolve) => (timer = after(this.#options.closeTimeout, resolve))).then(
-      () => new HoldfastError(Code.TIMEOUT, "close timed out before all messages were confirmed"),
-    );
-    // Stop the consumers first, because their handlers may still publish.
-    for (const consumer of this.#consumers) consumer.stop();
-    const errors = await Promise.all([...this.#consumers].map((consumer) => consumer.done));
+    // The consumers stop first, because their handlers may still publish.
+    const consumers = [...this.#consumers];
+    for (const consumer of consumers) consumer.stop();
+    await Promise.all(consumers.map((consumer) => consumer.drained));
     this.#acceptsPublishes = false;
-    errors.push(await Promise.race([this.#publisher.flush(), late]));
-    clearTimeout(timer);
-    await this.#publisher.stop();
+    const errors = await Promise.all([this.#closePublishers(), ...consumers.map((consumer) => consumer.ended)]);
     if (errors.some(Boolean)) throw errors.find(Boolean);
+  }
+
+  /** Resolves with an error if a publish is still unconfirmed after closeTimeout. */
+  async #closePublishers() {
+    const publishers = [...this.#publishers.values()];
+    let timer;
+    const isLate = await new Promise((resolve) => {
+      timer = after(this.config.closeTimeout, () => resolve(true));
+      Promise.all(publishers.map((publisher) => publisher.flush())).then(() => resolve(false));
+    });
+    clearTimeout(timer);
+    await Promise.all(publishers.map((publisher) => publisher.stop()));
+    return isLate ? new HoldfastError(Code.TIMEOUT, "close timed out before all publishes were confirmed") : null;
+  }
+}
+
+class Client {
+  #connections;
+
+  constructor(config) {
+    this.#connections = new Connections(config);
+  }
+
+  queue(name) {
+    return new Queue(this.#connections, "queue", name);
+  }
+
+  topic(name) {
+    return new Destination(this.#connections, "topic", name);
+  }
+
+  async declareQueue(name, settings = {}) {
+    return this.#declare(this.queue(name), "queue", settings);
+  }
+
+  async declareTopic(name, settings = {}) {
+    return this.#declare(this.topic(name), "topic", settings);
+  }
+
+  async declareSubscription(name, { topic, kinds, prefix, from, ...settings } = {}) {
+    check(typeof topic === "string", "declareSubscription requires the option topic, which is the name of a topic");
+    const fields = { topic, kinds: kinds && String(kinds), prefix, from };
+    return this.#declare(this.queue(name), "subscription", settings, fields);
+  }
+
+  close() {
+    return this.#connections.close();
+  }
+
+  async #declare(handle, kind, settings, fields) {
+    this.#connections.checkOpen();
+    await declare(this.#connections.config, kind, handle.name, settings, fields);
+    return handle;
+  }
+}
+
+/** A queue or topic as a destination for messages. */
+class Destination {
+  #connections;
+  #target;
+
+  constructor(connections, kind, name) {
+    check(typeof name === "string" && /[^.]/.test(name), `"${name}" is not a valid name for a ${kind}`);
+    this.#connections = connections;
+    this.#target = { kind, name };
+  }
+
+  get name() {
+    return this.#target.name;
+  }
+
+  async publish(body, { signal = undefined, ...options } = {}) {
+    const publisher = this.#connections.publisher(this.#target);
+    const send = (request) => publisher.publish(request, signal);
+    return this.#connections.config.telemetry.send(this.name, encodeMessage(body, options), send);
+  }
+
+  async publishMany(messages, options = {}) {
+    const publisher = this.#connections.publisher(this.#target);
+    const results = [];
+    for (const message of messages) {
+      await publisher.ready();
+      results.push(this.#publishOneOfMany(message, options));
+    }
+    return Promise.all(results);
+  }
+
+  async ready() {
+    await this.#connections.publisher(this.#target).ready();
+  }
+
+  async #publishOneOfMany(message, common) {
+    try {
+      check(message?.body !== undefined, "each message of publishMany must have the form { body, ...options }");
+      const { body, ...options } = message;
+      return { id: await this.publish(body, { ...common, ...options }) };
+    } catch (error) {
+      return { error };
+    }
+  }
+}
+
+class Queue extends Destination {
+  #connections;
+
+  constructor(connections, kind, name) {
+    super(connections, kind, name);
+    this.#connections = connections;
+  }
+
+  async consume(handler, options = {}) {
+    return this.#connections.consume(this.name, readConsumeOptions(handler, options, false));
+  }
+
+  async consumeBatch(handler, options = {}) {
+    return this.#connections.consume(this.name, readConsumeOptions(handler, options, true));
   }
 }

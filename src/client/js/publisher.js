@@ -1,11 +1,9 @@
-// Stores every publish until its reply arrives, and resends the unconfirmed publishes in order after each login.
-// The producer id and the sequence numbers let the server recognize a publish that it has already stored.
-import { Code, HoldfastError, check, serverError } from "./errors.js";
-import { Reconnector } from "./connection.js";
+// Publishes to one queue or topic. The publisher keeps every message until its reply arrives, and resends the
+// unconfirmed messages in order after each login. The producer id and the sequence numbers let the server recognize a
+// message that it has already stored.
+import { Reconnector, serverError } from "./connection.js";
+import { Code, HoldfastError } from "./errors.js";
 
-// The minimum and maximum of the queue setting max-ws-msg-len.
-const MIN_SIZE_LIMIT = 1024;
-const MAX_SIZE_LIMIT = 1024 * 1024;
 // The number of publishes that the server remembers for each producer.
 const MAX_IN_FLIGHT = 4096;
 const OUTCOME_FORGOTTEN = 219;
@@ -13,75 +11,64 @@ const OUTCOME_FORGOTTEN = 219;
 const uncertain = () =>
   new HoldfastError(Code.UNCERTAIN, "the message may or may not be stored: the server can no longer check a retry");
 
-function encode(body, options, sequence) {
-  const { key, attributes, traceparent, dedupid, delay, durability, priority, ttl, kind, topic, ...unknown } = options;
-  const isText = typeof body === "string";
-  check(isText || body instanceof Uint8Array, "the body must be a string or a Uint8Array");
-  check(Object.keys(unknown).length === 0, `unknown publish option: ${Object.keys(unknown)}`);
-  const fields = {
-    body: isText ? body : Buffer.from(body).toString("base64"),
-    type: isText ? 1 : 2,
-    publisherkey: key,
-    attributes: traceparent ? { ...attributes, traceparent } : attributes,
-    ...(durability === 0 ? {} : sequence),
-  };
-  try {
-    return JSON.stringify({ ...fields, dedupid, delay, durability, priority, ttl, kind, topic });
-  } catch (error) {
-    throw new HoldfastError(Code.INVALID, error.message);
-  }
-}
-
 export class Publisher {
-  #options;
-  #reconnector;
-  #connection;
+  #config;
+  #target;
+  #reconnector; // This is set from the first publish until a permanent error.
+  #connection; // This is set while the publisher is logged in.
   #unsent = new Set();
   #sent = new Set();
   #readyWaiters = [];
   #producerId = "";
   #lastSeq = 0;
-  #repliedSeq = 0; // no publish up to this sequence number is sent again
-  // The server closes the connection on an oversize message without identifying the message. A message that is larger
-  // than every message accepted so far is therefore a size probe: nothing is sent after it until its reply arrives.
-  #maxAcceptedSize = MIN_SIZE_LIMIT;
-  #sizeProbe;
+  #repliedSeq = 0; // No publish up to this sequence number is sent again.
 
-  constructor(options) {
-    this.#options = options;
+  constructor(config, target) {
+    this.#config = config;
+    this.#target = target;
   }
 
-  async publish(body, { signal = undefined, ...options } = {}) {
-    const seq = ++this.#lastSeq;
-    const text = encode(body, options, { producerseq: seq, producerack: this.#repliedSeq });
-    const entry = { text, seq, size: Buffer.byteLength(text), isDurable: options.durability !== 0 };
-    const cancelled = () => new HoldfastError(Code.TIMEOUT, `publish was cancelled: ${signal.reason}`);
-    if (entry.size > MAX_SIZE_LIMIT) throw new HoldfastError(Code.TOO_LARGE, "the message is longer than 1 MiB");
+  /** Sends a request from encodeMessage(), and resolves with the message id. */
+  async publish(request, signal) {
+    const cancelled = () =>
+      new HoldfastError(Code.TIMEOUT, `the publish was cancelled: ${signal.reason}`, { cause: signal.reason });
     if (signal?.aborted) throw cancelled();
-    const cancel = () => this.#finish(entry, cancelled());
-    signal?.addEventListener("abort", cancel);
+    const seq = ++this.#lastSeq;
+    const isDurable = request.durability !== 0;
+    const text = JSON.stringify(isDurable ? { ...request, producerseq: seq, producerack: this.#repliedSeq } : request);
+    const entry = { text, seq, isDurable, wasSent: false };
     entry.result = new Promise((resolve, reject) => Object.assign(entry, { resolve, reject }));
+    const cancel = () => {
+      this.#finish(entry, cancelled());
+      this.#send();
+    };
+    signal?.addEventListener("abort", cancel);
     this.#unsent.add(entry);
     if (!this.#reconnector) this.#start();
     this.#send();
     return entry.result.finally(() => signal?.removeEventListener("abort", cancel));
   }
 
+  /** Resolves when fewer than maxPending messages are unconfirmed. */
   async ready() {
     if (this.#isFull()) await new Promise((resolve) => this.#readyWaiters.push(resolve));
   }
 
+  /** Resolves when all messages that are unconfirmed now have an outcome. */
   async flush() {
     await Promise.allSettled(this.#pending().map((entry) => entry.result));
   }
 
+  /** Closes the connection, and fails the unconfirmed messages. */
   async stop() {
-    this.#reconnector?.stop(new HoldfastError(Code.CLOSED, "closed before the message was confirmed"));
+    this.#reconnector?.stop(new HoldfastError(Code.CLOSED, "the client was closed before the message was confirmed"));
     await this.#reconnector?.done;
   }
 
+  // --- The role for the Reconnector ---
+
   login() {
-    return { ...this.#options.logins.publisher, producerid: this.#producerId };
+    return { role: "publisher", queuetype: "distribute", extended: true, producerid: this.#producerId };
   }
 
   loggedIn(connection, { producerid }) {
@@ -94,53 +81,51 @@ export class Publisher {
   }
 
   lost(error) {
-    if (error.code === Code.TOO_LARGE) {
-      // If no probe was pending, the limit has been lowered. Probes on the next connection will find the new limit.
-      const tooLong = this.#sizeProbe?.size ?? Infinity;
-      for (const entry of this.#pending()) if (entry.size >= tooLong) this.#finish(entry, error);
-      this.#maxAcceptedSize = MIN_SIZE_LIMIT;
+    if (error.code === Code.TOO_LARGE && this.#sent.size > 0) {
+      // The server closed the connection because of an oversized frame, so the longest frame is certainly too large.
+      const longest = [...this.#sent].reduce((a, b) => (Buffer.byteLength(b.text) > Buffer.byteLength(a.text) ? b : a));
+      this.#finish(longest, error);
     }
-    this.#connection = this.#sizeProbe = undefined;
+    this.#connection = undefined;
     this.#unsent = new Set(this.#pending());
     this.#sent.clear();
   }
+
+  // --- Helpers ---
 
   #pending() {
     return [...this.#sent, ...this.#unsent];
   }
 
   #maxInFlight() {
-    return Math.min(this.#options.maxPending, MAX_IN_FLIGHT);
+    return Math.min(this.#config.maxPending, MAX_IN_FLIGHT);
   }
 
   #isFull() {
-    return this.#sent.size + this.#unsent.size >= this.#options.maxPending;
+    return this.#sent.size + this.#unsent.size >= this.#config.maxPending;
   }
 
   async #start() {
-    this.#reconnector = new Reconnector(this.#options, this);
+    this.#reconnector = new Reconnector(this.#config, this.#target, this);
     const error = await this.#reconnector.done;
-    this.#reconnector = undefined; // the next publish reconnects
+    this.#reconnector = undefined; // The next publish reconnects.
     for (const entry of this.#pending()) this.#finish(entry, error);
   }
 
   #send() {
     for (const entry of this.#unsent) {
-      if (!this.#connection || this.#sizeProbe || this.#sent.size >= this.#maxInFlight()) return;
+      if (!this.#connection || this.#sent.size >= this.#maxInFlight()) return;
       entry.wasSent = true;
       this.#unsent.delete(entry);
       this.#sent.add(entry);
-      if (entry.size > this.#maxAcceptedSize) this.#sizeProbe = entry;
       this.#connection.request(entry.text, (reply) => this.#onReply(entry, reply));
     }
   }
 
   #onReply(entry, reply) {
-    if (entry === this.#sizeProbe) this.#sizeProbe = undefined;
-    this.#maxAcceptedSize = Math.max(this.#maxAcceptedSize, entry.size);
     this.#repliedSeq = entry.seq;
     this.#finish(entry, reply.code === OUTCOME_FORGOTTEN ? uncertain() : reply.code && serverError(reply), reply.id);
-    if (this.#sent.size <= this.#maxInFlight() / 2) this.#send(); // refill in batches
+    if (this.#sent.size <= this.#maxInFlight() / 2) this.#send(); // Refilling in batches saves system calls.
   }
 
   #finish(entry, error, id) {

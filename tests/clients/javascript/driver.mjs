@@ -1,81 +1,169 @@
 // The JavaScript library's driver for scenarios.json. ../README.md specifies its interface.
+import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { HoldfastError, connect, reject } from "holdfast";
+import { HoldfastError, Reject, Retry, connect } from "holdfast";
+
+/** @typedef {import("holdfast").Client} Client */
+/** @typedef {import("holdfast").Message} Message */
 
 const [job, ...pairs] = process.argv.slice(2);
 const args = Object.fromEntries(pairs.map((pair) => pair.split(/=(.*)/)));
+const names = args.queue.split(",");
 const number = (name) => args[name] && Number(args[name]);
 const emit = (event, fields = {}) => process.stdout.write(JSON.stringify({ event, ...fields }) + "\n");
+const terminated = once(process, "SIGTERM");
 let isStopped = false;
+
+class DriverError extends Error {}
 
 function failure(error) {
   if (!(error instanceof HoldfastError)) throw error;
   return { code: error.code, reason: error.reason };
 }
 
-/** @param {import("holdfast").Queue} queue */
-async function publish(queue) {
+/** @param {Client} client */
+async function declare(client) {
+  const [name, value] = args.settings?.split(":") ?? [];
+  const settings = name ? { [name]: Number(value) } : {};
+  if (args.what === "topic") await client.declareTopic(args.queue, settings);
+  else if (args.what === "subscription") await client.declareSubscription(args.queue, { topic: args.topic, ...settings });
+  else await client.declareQueue(args.queue, settings);
+  emit("declared");
+}
+
+/** @returns {import("holdfast").PublishOptions} */
+function publishOptions() {
+  const attributes = Object.fromEntries(args.attribute ? [args.attribute.split(":")] : []);
+  if (args.traceparent) attributes.traceparent = args.traceparent;
+  return {
+    key: args.key,
+    attributes: Object.keys(attributes).length > 0 ? attributes : undefined,
+    delay: number("delay"),
+    ttl: number("ttl"),
+    durability: number("durability"),
+    priority: number("priority"),
+    dedupId: args.dedupid,
+    kind: args.kind,
+    subject: args.topic,
+    signal: args.timeout && AbortSignal.timeout(number("timeout") * 1000),
+  };
+}
+
+/** @param {Client} client */
+async function publish(client) {
+  const targets = names.map((name) => (args.what === "topic" ? client.topic(name) : client.queue(name)));
+  const lines = readFileSync(args.bodies, "utf8").split("\n").slice(0, -1);
+  const bodies = lines.map((line) => (args.hex ? Buffer.from(line, "hex") : args.json ? JSON.parse(line) : line));
+  const report = ({ id, error }, n) => (error ? emit("failed", { n, ...failure(error) }) : emit("published", { n, id }));
+  if (args.many) {
+    const messages = bodies.map((body) => ({ body }));
+    return (await targets[0].publishMany(messages, publishOptions())).forEach(report);
+  }
   const results = [];
-  for (const [n, line] of readFileSync(args.bodies, "utf8").split("\n").slice(0, -1).entries()) {
-    await queue.ready();
+  for (const [n, body] of bodies.entries()) {
+    const target = targets[n % targets.length];
+    await target.ready();
     if (isStopped) break;
-    const result = queue.publish(args.hex ? Buffer.from(line, "hex") : line, {
-      key: args.key,
-      attributes: args.attribute && Object.fromEntries([args.attribute.split(":")]),
-      traceparent: args.traceparent,
-      delay: number("delay"),
-      ttl: number("ttl"),
-      durability: /** @type {0 | 1 | 2} */ (number("durability")),
-      priority: number("priority"),
-      dedupid: args.dedupid,
-      kind: args.kind,
-      topic: args.topic,
-      signal: args.timeout && AbortSignal.timeout(number("timeout") * 1000),
-    });
+    const result = target.publish(body, publishOptions());
     emit("accepted", { n });
-    results.push(
-      result.then(
-        (id) => emit("published", { n, id }),
-        (error) => emit("failed", { n, ...failure(error) }),
-      ),
-    );
+    results.push(result.then((id) => ({ id }), (error) => ({ error })).then((outcome) => report(outcome, n)));
   }
   await Promise.all(results);
 }
 
-/** @param {import("holdfast").Message} message */
-async function handle({ body, receivedAt, acceptedAt, ...rest }) {
-  const content = typeof body === "string" ? { body } : { hex: Buffer.from(body).toString("hex") };
-  emit("message", { ...rest, ...content, receivedAt: receivedAt.getTime() / 1000, acceptedAt: acceptedAt?.getTime() });
-  const text = content.body ?? "";
-  while (text.startsWith("wait") && !existsSync(args.gate)) await sleep(20);
-  if (text.startsWith("fail") && rest.deliveries < 3) throw new Error(text);
-  if (text.startsWith("reject")) throw reject(text);
+/** @param {Message} message */
+function print(message) {
+  const { body, attributes, receivedAt, acceptedAt, subject, ...rest } = message;
+  emit("message", {
+    ...rest,
+    ...(typeof body === "string" ? { body } : { hex: Buffer.from(body).toString("hex") }),
+    json: attributes["content-type"] === "application/json" ? message.json() : undefined,
+    attributes,
+    traceparent: attributes.traceparent,
+    topic: subject,
+    receivedAt: receivedAt.getTime() / 1000,
+    acceptedAt: acceptedAt?.getTime(),
+  });
 }
 
+/** Returns the word of README.md that applies to this delivery, if there is one. */
+function actionFor(/** @type {Message} */ message) {
+  const lastDelivery = { wait: Infinity, reject: Infinity, fail: 2, block: 1, later: 1 };
+  return Object.keys(lastDelivery).find((word) => message.text().startsWith(word) && message.deliveries <= lastDelivery[word]);
+}
+
+async function waitForGate() {
+  while (!existsSync(args.gate)) await sleep(20);
+}
+
+/** @param {Message} message */
+async function handle(message) {
+  print(message);
+  const action = actionFor(message);
+  if (action === "fail") throw new DriverError(message.text());
+  if (action === "later") throw new Retry("later", { after: 2 });
+  if (action === "reject") throw new Reject(message.text());
+  if (action === "wait") await waitForGate();
+  if (action === "block") {
+    if (!message.signal.aborted) await once(message.signal, "abort");
+    emit("cancelled");
+  }
+}
+
+/** Applies the words `later` and `reject` through the message's methods. Returns false for other messages. */
+function nack(/** @type {Message} */ message) {
+  const action = actionFor(message);
+  return action === "later" ? message.retry("later", { after: 2 }) : action === "reject" && message.reject(message.text());
+}
+
+/** @param {Message} message */
+function handleManually(message) {
+  print(message);
+  waitForGate().then(() => nack(message) || message.ack());
+}
+
+/** @param {Message[]} messages */
+function handleBatch(messages) {
+  emit("batch", { size: messages.length });
+  messages.forEach(print);
+  messages.forEach(nack);
+  const failing = messages.find((message) => actionFor(message) === "fail");
+  if (failing) throw new DriverError(failing.text());
+}
+
+/** @param {import("holdfast").Queue} queue */
+async function consumeOne(queue) {
+  const options = { concurrency: number("concurrency"), timeout: number("timeout"), manualAck: Boolean(args.manual) };
+  const consumer = args.batch
+    ? await queue.consumeBatch(handleBatch, { ...options, maxSize: number("batch"), maxWait: number("batch-wait") })
+    : await queue.consume(args.manual ? handleManually : handle, options);
+  if (args.cancel) terminated.then(() => consumer.stop());
+  await consumer.done;
+}
+
+/** @param {Client} client */
+const consume = (client) => Promise.all(names.map((name) => consumeOne(client.queue(name))));
+
+const logAs = (level) => (text) => emit("log", { level, text });
+let client;
 try {
-  const queue = await connect(args.urls.split(","), {
-    login: args.login,
+  client = await connect({
+    urls: args.urls,
+    accessKey: args["access-key"],
     ca: args.ca,
+    logger: args["default-log"] ? undefined : { info: logAs("info"), warn: logAs("warning"), error: logAs("error") },
     listener: ({ type, error }) => emit(type, { reason: error?.message }),
     connectTimeout: number("connect-timeout"),
     outageTimeout: number("outage-timeout"),
+    gracePeriod: number("grace"),
     closeTimeout: number("close-timeout"),
     maxPending: number("max-pending"),
   });
-  const cancel = new AbortController();
-  await Promise.race([
-    new Promise((resolve) => process.on("SIGTERM", args.cancel ? () => cancel.abort() : resolve)),
-    job === "publish"
-      ? publish(queue)
-      : queue.consume(
-          { capacity: number("capacity"), retryDelay: number("retry-delay"), signal: cancel.signal },
-          handle,
-        ),
-  ]);
-  isStopped = true;
-  emit("closed", await queue.close().then(() => ({}), failure));
+  const finished = { declare, publish, consume }[job]?.(client);
+  await (args.cancel ? finished : Promise.race([terminated, finished]));
 } catch (error) {
   emit("error", failure(error));
 }
+isStopped = true;
+if (client) emit("closed", await client.close().then(() => ({}), failure));

@@ -1,0 +1,34 @@
+// A worker that handles the jobs of web.js and outbox.js, with retries and a graceful shutdown.
+//
+//   node worker.js
+import { setTimeout as sleep } from "node:timers/promises";
+import { Reject, Retry, connect } from "holdfast";
+
+/** Simulates a mail service. The first attempt fails for the recipients busy@... and flaky@... */
+async function sendEmail(to, attempt, signal) {
+  await sleep(200, undefined, { signal });
+  if (attempt === 1 && to.startsWith("flaky@")) throw new Error("the mail service closed the connection");
+  return attempt === 1 && to.startsWith("busy@") ? "rate-limited" : "sent";
+}
+
+/** @param {import("holdfast").Message<{ to: string }>} message */
+async function handle(message) {
+  const { to } = message.json();
+  // A retry cannot fix an invalid address, so the job becomes a dead letter at once.
+  if (!to.includes("@")) throw new Reject(`invalid address: ${to}`);
+  console.log(`sending to ${to}`);
+  // If sendEmail() throws, the library logs the error and retries the job with the queue's backoff.
+  const result = await sendEmail(to, message.deliveries, message.signal);
+  if (result === "rate-limited") throw new Retry("the mail service is busy", { after: 2 });
+  console.log(`sent to ${to}`);
+}
+
+const client = await connect();
+const emails = await client.declareQueue(process.env.QUEUE ?? "emails", { maxRetries: 5 });
+
+// close() lets the running handlers finish. After the grace period, it cancels them and requeues their jobs.
+for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => client.close());
+
+const consumer = await emails.consume(handle, { concurrency: 8, timeout: 60 });
+await consumer.done;
+console.log("stopped");

@@ -1,0 +1,128 @@
+// Converts between the application's view of a message and the frames of the protocol.
+import { Code, HoldfastError, check, checkNoOthers, checkRetryDelay } from "./errors.js";
+
+const TEXT = 1;
+const BINARY = 2;
+const MAX_BODY_BYTES = 1024 * 1024;
+const MAX_REASON_BYTES = 256;
+
+/** Returns the publish request for a body and the options of publish(). */
+export function encodeMessage(body, options) {
+  const { key, attributes, delay, ttl, durability, priority, dedupId, kind, subject, json, ...unknown } = options;
+  checkNoOthers(unknown, "publish");
+  const isJson = json || !(typeof body === "string" || body instanceof Uint8Array);
+  const content = isJson ? toJson(body) : body;
+  const size = Buffer.byteLength(content);
+  if (size > MAX_BODY_BYTES) {
+    throw new HoldfastError(Code.TOO_LARGE, `the body has ${size} bytes, but the limit is ${MAX_BODY_BYTES}`);
+  }
+  const isText = typeof content === "string";
+  return {
+    body: isText ? content : Buffer.from(content).toString("base64"),
+    type: isText ? TEXT : BINARY,
+    publisherkey: key,
+    attributes: isJson ? { "content-type": "application/json", ...attributes } : attributes,
+    delay: wholeSeconds("delay", delay),
+    ttl: wholeSeconds("ttl", ttl),
+    durability,
+    priority,
+    dedupid: dedupId,
+    kind,
+    topic: subject,
+  };
+}
+
+function toJson(value) {
+  // JSON.stringify() would silently turn these types into an empty or meaningless object.
+  const isBinary = value instanceof ArrayBuffer || ArrayBuffer.isView(value);
+  check(!isBinary, "a binary body must be a Uint8Array, and cannot be JSON");
+  let text;
+  try {
+    text = JSON.stringify(value);
+  } catch (cause) {
+    throw new HoldfastError(Code.INVALID, `the body cannot be encoded as JSON: ${cause.message}`, { cause });
+  }
+  check(text !== undefined, `the body cannot be encoded as JSON, because its type is ${typeof value}`);
+  return text;
+}
+
+function wholeSeconds(name, value) {
+  if (value === undefined) return undefined;
+  check(Number.isFinite(value), `${name} must be a number of seconds, but is ${value}`);
+  return Math.ceil(value);
+}
+
+/** Returns a reason that the server accepts: one line of valid UTF-8 with at most MAX_REASON_BYTES bytes. */
+function encodeReason(text) {
+  if (!text) return undefined;
+  const bytes = Buffer.alloc(MAX_REASON_BYTES);
+  return bytes.toString("utf8", 0, bytes.write(String(text).replace(/\p{Cc}/gu, " ")));
+}
+
+/** The fields of the requests that settle a message. */
+export const Settlement = {
+  ACK: { ack: 1 },
+  /** Returns a message that no handler has started. This does not count as a delivery. */
+  UNSEEN: { ack: 0, unseen: true },
+  /** Returns a message whose handler was interrupted by a shutdown. This does not count as a failure. */
+  REQUEUE: { ack: 0, requeue: true },
+  /** Without a delay, the queue's backoff applies. */
+  retry: (reason, after) => ({ ack: 0, retry: wholeSeconds("after", after) ?? true, reason: encodeReason(reason) }),
+  reject: (reason) => ({ ack: 0, reason: encodeReason(reason) }),
+  isRejection: ({ ack, retry, unseen, requeue }) => ack === 0 && retry === undefined && !unseen && !requeue,
+};
+
+const dateOf = (ms) => (ms === undefined ? undefined : new Date(ms));
+
+export class Message {
+  #signal;
+  #settle;
+
+  /** `settle` takes a Settlement, and returns false if the message was already settled or revoked. */
+  constructor(queue, frame, signal, settle) {
+    this.#signal = signal;
+    this.#settle = settle;
+    this.queue = queue;
+    this.id = frame.id;
+    this.body = frame.type === BINARY ? Buffer.from(frame.body, "base64") : frame.body;
+    this.key = frame.publisherkey;
+    this.attributes = frame.attributes ?? {};
+    this.deliveries = frame.deliveries;
+    this.receivedAt = dateOf(frame.recdat * 1000);
+    if (frame.sequence_number === undefined) return;
+    this.sequenceNumber = frame.sequence_number;
+    this.kind = frame.kind;
+    this.subject = frame.topic;
+    this.acceptedAt = dateOf(frame.accepted_at);
+    this.replayed = frame.replayed ?? false;
+    this.deadDeliveries = frame.dead_deliveries;
+    this.deadReason = frame.dead_reason;
+    this.deadAt = dateOf(frame.dead_at);
+  }
+
+  get signal() {
+    return this.#signal;
+  }
+
+  text() {
+    return this.body.toString();
+  }
+
+  json() {
+    return JSON.parse(this.text());
+  }
+
+  ack() {
+    return this.#settle(Settlement.ACK);
+  }
+
+  retry(reason = "", { after = undefined } = {}) {
+    check(typeof reason === "string", 'the first argument of retry() is the reason: retry("busy", { after: 30 })');
+    checkRetryDelay(after);
+    return this.#settle(Settlement.retry(reason, after));
+  }
+
+  reject(reason = "") {
+    return this.#settle(Settlement.reject(reason));
+  }
+}

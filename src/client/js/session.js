@@ -1,0 +1,218 @@
+// The protocol side of a consumer. A Session tracks the in-flight messages, sends their settlements and the capacity,
+// and resumes after a lost connection. consumer.js decides which handler runs when.
+//
+// A message is in flight from its delivery until the server confirms its settlement or revokes it. After a resume, the
+// server replays all in-flight messages. The session filters out these duplicates, and then resends the settlements
+// that are still unconfirmed.
+import { CANNOT_RESUME, Reconnector, after, serverError } from "./connection.js";
+import { Code, HoldfastError } from "./errors.js";
+import { Settlement } from "./message.js";
+
+const NOT_IN_FLIGHT = 301;
+const CANNOT_BE_DEAD_LETTER = 305;
+const RESUME_TIMEOUT_MS = 5000;
+const MAX_PING_INTERVAL_SECS = 30;
+
+/** Returns true if the frame is a new delivery after the known one was returned, as opposed to a replay. */
+function isNewAttempt({ settlement, deliveries }, frame) {
+  return settlement?.ack === 0 && (settlement.unseen || frame.deliveries > deliveries);
+}
+
+export class Session {
+  #config;
+  #queue;
+  #owner;
+  #reconnector;
+  #connection; // This is set from the login until the logout or the disconnection.
+  #saved; // The session that the next login resumes: { id, hasReceived, refusedAt }.
+  #inFlight = new Map(); // Maps message ids to deliveries: { frame, deliveries, settlement, duplicate }.
+  #unsent = []; // The deliveries whose settlements the next flush sends.
+  #capacity; // The capacity that the server has, once it has processed all requests.
+  #maxCapacity = Infinity;
+  #repliesBeforeLogout = 0; // The number of pending requests that can lead to another request.
+  #isCatchingUp = false; // Settlements are deferred until the replay has shown which of them took effect.
+  #isFlushScheduled = false;
+  #isClosing = false;
+  #isLoggingOut = false;
+
+  /**
+   * `owner` has the callbacks capacity(), onLogin(), onDelivery(delivery) and onRevocation(delivery, error). A revoked
+   * delivery must not be settled.
+   */
+  constructor(config, queue, owner) {
+    this.#config = config;
+    this.#queue = queue;
+    this.#owner = owner;
+    this.#reconnector = new Reconnector(config, { kind: "queue", name: queue }, this);
+    /** Resolves with the error that ended the session, or with null after close(). */
+    this.done = this.#reconnector.done;
+  }
+
+  settle(delivery, settlement) {
+    delivery.settlement = settlement;
+    this.#unsent.push(delivery);
+    this.update();
+  }
+
+  /** Sends the settlements and the owner's capacity soon. The delay lets changes that cancel out do so. */
+  update() {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
+    process.nextTick(() => {
+      this.#isFlushScheduled = false;
+      this.#flush();
+    });
+  }
+
+  /** Sends the remaining settlements and logs out, within closeTimeout. The owner's capacity must be 0. */
+  close() {
+    this.#isClosing = true;
+    const timer = after(this.#config.closeTimeout, () => {
+      const reason = `queue "${this.#queue}": ${this.#inFlight.size} unconfirmed messages may be delivered again`;
+      this.#reconnector.stop(this.#inFlight.size > 0 ? new HoldfastError(Code.TIMEOUT, reason) : null);
+    });
+    this.done.then(() => clearTimeout(timer));
+    this.update();
+  }
+
+  // --- The role for the Reconnector ---
+
+  login() {
+    this.#capacity = this.#wantedCapacity();
+    const resume = this.#saved && { sessionid: this.#saved.id, replay: true };
+    return { role: "subscriber", queuetype: "distribute", extended: true, capacity: this.#capacity, ...resume };
+  }
+
+  loggedIn(connection, { sessionid, settings }) {
+    const isResumed = this.#saved !== undefined;
+    this.#connection = connection;
+    this.#saved = { id: sessionid, hasReceived: isResumed };
+    this.#maxCapacity = settings["max-subscriber-capacity"];
+    this.#repliesBeforeLogout = 0;
+    connection.onPush = (frame) => (frame.body === undefined ? this.#onRevocation(frame) : this.#onDelivery(frame));
+    connection.pingEvery(Math.min(settings["consumer-timeout-secs"] / 3 || Infinity, MAX_PING_INTERVAL_SECS));
+    // The reply to a capacity request marks the end of the replay.
+    this.#isCatchingUp = isResumed;
+    if (isResumed) this.#sendCapacity(this.#wantedCapacity(), () => this.#onCaughtUp());
+    this.#owner.onLogin();
+    this.update();
+  }
+
+  lost(error) {
+    this.#connection = undefined;
+    this.#isLoggingOut = false;
+    if (error.code === CANNOT_RESUME) {
+      // The server may not have noticed yet that the old connection is closed, so the resume is retried for a while.
+      // The server does not save a session that never received a message, so such a session is abandoned immediately.
+      const since = (this.#saved.refusedAt ??= performance.now());
+      if (!this.#saved.hasReceived || performance.now() - since > RESUME_TIMEOUT_MS) this.#abandon(error);
+    }
+    if (this.#isClosing && this.#inFlight.size === 0) this.#reconnector.stop();
+  }
+
+  // --- Frames from the server ---
+
+  #onDelivery(frame) {
+    if (!this.#connection) return; // The logout requeues the message.
+    this.#saved.hasReceived = true;
+    const known = this.#inFlight.get(frame.id);
+    if (known && !isNewAttempt(known, frame)) {
+      known.duplicate = frame;
+      known.deliveries = frame.deliveries;
+      return;
+    }
+    const delivery = { frame, deliveries: frame.deliveries };
+    this.#inFlight.set(frame.id, delivery);
+    this.#owner.onDelivery(delivery);
+  }
+
+  #onRevocation({ id, timedout }) {
+    const delivery = this.#inFlight.get(id);
+    if (!delivery) return;
+    const cause = timedout ? "the queue's ack-timeout-secs has passed" : "it was deleted or dead-lettered";
+    const error = new HoldfastError(Code.REVOKED, `the server revoked message ${id}, because ${cause}`);
+    this.#config.log("warn", `queue "${this.#queue}": ${error.reason}`);
+    this.#revoke(delivery, error);
+  }
+
+  #onCaughtUp() {
+    this.#isCatchingUp = false;
+    this.#unsent = [...this.#inFlight.values()].filter(({ settlement }) => settlement);
+  }
+
+  #onSettled(delivery, reply) {
+    const { id } = delivery.frame;
+    if (this.#inFlight.get(id) !== delivery) return;
+    if (reply.code === CANNOT_BE_DEAD_LETTER) return this.settle(delivery, Settlement.ACK);
+    if (reply.code && reply.code !== NOT_IN_FLIGHT) return this.#connection?.end(serverError(reply));
+    this.#inFlight.delete(id);
+    // If the settlement came too late, a delivery that arrived in the meantime was not a replay.
+    if (reply.code === NOT_IN_FLIGHT && delivery.duplicate) this.#onDelivery(delivery.duplicate);
+  }
+
+  /** Gives up the saved session. The server delivers its messages again, possibly to another consumer. */
+  #abandon(cause) {
+    const reason = `the session was lost with ${this.#inFlight.size} messages in flight`;
+    const error = new HoldfastError(Code.REVOKED, reason, { cause });
+    if (this.#saved.hasReceived) this.#config.log("warn", `queue "${this.#queue}": ${reason}`);
+    this.#config.emit({ type: "session-lost", queue: this.#queue, error });
+    this.#saved = undefined;
+    for (const delivery of this.#inFlight.values()) this.#revoke(delivery, error);
+  }
+
+  #revoke(delivery, error) {
+    this.#inFlight.delete(delivery.frame.id);
+    if (!delivery.settlement) this.#owner.onRevocation(delivery, error);
+  }
+
+  // --- Requests to the server ---
+
+  #wantedCapacity() {
+    return Math.min(this.#owner.capacity(), this.#maxCapacity);
+  }
+
+  #flush() {
+    if (!this.#connection) {
+      if (this.#isClosing && this.#inFlight.size === 0 && !this.#isLoggingOut) this.#reconnector.stop();
+      return;
+    }
+    // The server must never see more free slots than there are. A lower capacity therefore precedes the settlements,
+    // and a higher capacity follows them.
+    const capacity = this.#wantedCapacity();
+    if (capacity < this.#capacity) this.#sendCapacity(capacity);
+    if (this.#isCatchingUp) return;
+    for (const delivery of this.#unsent.splice(0)) this.#sendSettlement(delivery);
+    if (capacity > this.#capacity) this.#sendCapacity(capacity);
+    if (this.#isClosing && this.#repliesBeforeLogout === 0) {
+      this.#connection.request('{"logout":true}', () => this.#reconnector.stop());
+      this.#connection = undefined;
+      this.#isLoggingOut = true;
+    }
+  }
+
+  #sendCapacity(capacity, onReply = () => {}) {
+    this.#capacity = capacity;
+    this.#requestBeforeLogout({ capacity }, onReply);
+  }
+
+  #sendSettlement(delivery) {
+    const { frame, settlement } = delivery;
+    if (this.#inFlight.get(frame.id) !== delivery) return;
+    delivery.duplicate = undefined;
+    const request = { id: frame.id, ...settlement };
+    const onReply = (reply) => this.#onSettled(delivery, reply);
+    // A message of durability 0 cannot become a dead letter, so its rejection fails and is replaced by an ack.
+    if (Settlement.isRejection(settlement)) this.#requestBeforeLogout(request, onReply);
+    else this.#connection.request(JSON.stringify(request), onReply);
+  }
+
+  /** Sends a request whose reply must arrive before the logout is sent. */
+  #requestBeforeLogout(request, onReply) {
+    this.#repliesBeforeLogout++;
+    this.#connection.request(JSON.stringify(request), (reply) => {
+      this.#repliesBeforeLogout--;
+      onReply(reply);
+      this.update();
+    });
+  }
+}

@@ -1,0 +1,79 @@
+// OpenTelemetry spans that follow the semantic conventions for messaging. The package @opentelemetry/api is optional.
+// Without it, or without a registered SDK, publishing and processing are not traced.
+import { HoldfastError, describe, typeOf } from "./errors.js";
+
+const UNTRACED = {
+  send: (destination, request, action) => action(request),
+  process: (destination, messages, isBatch, action) => action(),
+};
+
+/** Returns an object whose send() and process() run an action, inside a span if tracing is available. */
+export async function loadTelemetry(isEnabled) {
+  const api = isEnabled && (await import("@opentelemetry/api").catch(() => undefined));
+  return api ? new Tracing(api) : UNTRACED;
+}
+
+class Tracing {
+  #api;
+  #tracer;
+
+  constructor(api) {
+    this.#api = api;
+    this.#tracer = api.trace.getTracer("holdfast");
+  }
+
+  /** Calls the action with the publish request, to whose attributes it has added the trace context. */
+  send(destination, request, action) {
+    const { context, propagation, SpanKind } = this.#api;
+    // A message that already has a context keeps it. An outbox relay uses this to continue the original trace.
+    const links = this.#linksTo(request.attributes);
+    const options = { kind: SpanKind.PRODUCER, links, attributes: {} };
+    return this.#inSpan("send", destination, options, context.active(), async (span, spanContext) => {
+      const injected = {};
+      if (links.length === 0) propagation.inject(spanContext, injected);
+      const hasContext = Object.keys(injected).length > 0;
+      const id = await action(hasContext ? { ...request, attributes: { ...request.attributes, ...injected } } : request);
+      span.setAttribute("messaging.message.id", id);
+      return id;
+    });
+  }
+
+  /** Calls the handler in a span that links to each message's context. A single message's context is also the parent. */
+  process(destination, messages, isBatch, action) {
+    const { ROOT_CONTEXT, propagation, SpanKind } = this.#api;
+    const links = messages.flatMap((message) => this.#linksTo(message.attributes));
+    const attributes = isBatch
+      ? { "messaging.batch.message_count": messages.length }
+      : { "messaging.message.id": messages[0].id };
+    const parent = isBatch ? ROOT_CONTEXT : propagation.extract(ROOT_CONTEXT, messages[0].attributes);
+    return this.#inSpan("process", destination, { kind: SpanKind.CONSUMER, links, attributes }, parent, () => action());
+  }
+
+  #linksTo(attributes) {
+    const { ROOT_CONTEXT, propagation, trace } = this.#api;
+    const context = attributes && trace.getSpanContext(propagation.extract(ROOT_CONTEXT, attributes));
+    return context ? [{ context }] : [];
+  }
+
+  async #inSpan(operation, destination, options, parent, action) {
+    const { context, trace, SpanStatusCode } = this.#api;
+    const attributes = {
+      "messaging.system": "holdfast",
+      "messaging.operation.name": operation,
+      "messaging.operation.type": operation,
+      "messaging.destination.name": destination,
+      ...options.attributes,
+    };
+    const span = this.#tracer.startSpan(`${operation} ${destination}`, { ...options, attributes }, parent);
+    const spanContext = trace.setSpan(parent, span);
+    try {
+      return await context.with(spanContext, () => action(span, spanContext));
+    } catch (error) {
+      span.setAttribute("error.type", error instanceof HoldfastError ? String(error.code) : typeOf(error));
+      span.setStatus({ code: SpanStatusCode.ERROR, message: describe(error) });
+      throw error;
+    } finally {
+      span.end();
+    }
+  }
+}
