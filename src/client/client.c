@@ -1,18 +1,26 @@
-/* Creates a client from its options, applies the defaults and loads the credentials. */
+/* Creates a client from its options, and provides the services that all its connections
+ * share. */
 #include "client/client.h"
 
+#include "base/limits.h"
 #include "base/mem.h"
+#include "base/now.h"
 #include "base/text.h"
 #include "client/connect.h"
 #include "client/dial.h"
 #include "client/wsclient.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
+
+#define LOG_LINE_BYTES 1536
+/* The time within which all nodes are expected to learn of a new queue. */
+#define PROPAGATION_MS 5000
 
 int
 client_fail(struct holdfast_error *error, int code, const char *format, ...)
@@ -27,11 +35,41 @@ client_fail(struct holdfast_error *error, int code, const char *format, ...)
     return code;
 }
 
+void
+client_log(const struct holdfast *c, enum holdfast_level level, const char *format, ...)
+{
+    static const char *const levels[] = {[HOLDFAST_INFO] = "info",
+                                         [HOLDFAST_WARNING] = "warning",
+                                         [HOLDFAST_ERROR] = "error"};
+    char text[LOG_LINE_BYTES];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    if (c->options.log != NULL)
+        c->options.log(level, text, c->options.context);
+    else
+        (void)fprintf(stderr, "holdfast: %s: %s\n", levels[level], text);
+}
+
 static char *
 copy_text(const char *text)
 {
     return text != NULL ? memcpy(mem_alloc(strlen(text) + 1), text, strlen(text) + 1)
                         : NULL;
+}
+
+/* Returns "HOSTNAME:PID", which the caller frees. */
+static char *
+default_name(void)
+{
+    char host[HOST_NAME_MAX + 1] = "";
+    char name[sizeof host + 16];
+    if (gethostname(host, sizeof host - 1) != 0 ||
+        !utf8_is_valid(slice_from_text(host)))
+        host[0] = '\0';
+    (void)snprintf(name, sizeof name, "%s:%d", host, (int)getpid());
+    return copy_text(name);
 }
 
 static uint32_t
@@ -43,101 +81,64 @@ or_default(uint32_t value, uint32_t otherwise)
 static struct holdfast_options
 copy_options(const struct holdfast_options *o)
 {
-    return (struct holdfast_options){
-        .urls = copy_text(o->urls),
-        .ca = copy_text(o->ca),
-        .host = copy_text(o->host),
-        .is_copy = o->is_copy,
-        .connect_timeout_ms = or_default(o->connect_timeout_ms, 15000),
-        .outage_timeout_ms = o->outage_timeout_ms,
-        .answer_timeout_ms = or_default(o->answer_timeout_ms, 30000),
-        .close_timeout_ms = or_default(o->close_timeout_ms, 30000),
-        .heartbeat_ms = or_default(o->heartbeat_ms, 2000),
-        .max_pending = or_default(o->max_pending, 1000),
-        .listener = o->listener,
-        .listener_context = o->listener_context,
-    };
-}
-
-static bool
-copy_word(const char *word, char *out, size_t size)
-{
-    if (word == NULL || strlen(word) >= size || !utf8_is_valid(slice_from_text(word)))
-        return false;
-    memcpy(out, word, strlen(word) + 1);
-    return true;
-}
-
-static bool
-copy_login(const struct holdfast_login *given, struct client_login *login)
-{
-    return given->username == NULL ||
-           (copy_word(given->username, login->username, sizeof login->username) &&
-            copy_word(given->password, login->password, sizeof login->password));
+    struct holdfast_options copy = *o;
+    copy.urls = copy_text(o->urls);
+    copy.access_key = NULL;
+    copy.ca = copy_text(o->ca);
+    copy.host = copy_text(o->host);
+    copy.name = o->name != NULL ? copy_text(o->name) : default_name();
+    copy.connect_timeout_ms = or_default(o->connect_timeout_ms, 15000);
+    copy.answer_timeout_ms = or_default(o->answer_timeout_ms, 30000);
+    copy.grace_ms = or_default(o->grace_ms, 20000);
+    copy.close_timeout_ms = or_default(o->close_timeout_ms, 10000);
+    copy.heartbeat_ms = or_default(o->heartbeat_ms, 2000);
+    copy.max_pending = or_default(o->max_pending, 1000);
+    return copy;
 }
 
 static int
-read_logins(struct holdfast *c, const char *path, struct holdfast_error *error)
-{
-    struct bytes text = {0};
-    int code = 0;
-    if (login_read_file(path, &text) == ST_IO)
-        code = client_fail(error, HOLDFAST_INVALID, "%s: %s", path, strerror(errno));
-    struct slice json = slice_of(text.data, text.size);
-    bool has_publisher = login_of_role(json, "publisher", &c->publisher_login);
-    bool has_subscriber = login_of_role(json, "subscriber", &c->subscriber_login);
-    if (code == 0 && !has_publisher && !has_subscriber)
-        code = client_fail(error, HOLDFAST_INVALID,
-                           "%s: the file contains no publisher or subscriber login: "
-                           "use the output of 'holdfastctl queue create'",
-                           path);
-    bytes_fini(&text);
-    return code;
-}
-
-static int
-check_options(const struct holdfast_options *o, struct holdfast_error *error)
+check_options(const struct holdfast_options *o,
+              const struct client_login *login,
+              struct holdfast_error *error)
 {
     char reason[sizeof error->reason];
-    const char *fault =
-        connect_check_urls(o->urls != NULL ? o->urls : "", reason, sizeof reason);
-    if (o->urls != NULL && dial_is_https(o->urls))
-        fault = "an https URL refers to an admin port: use wss://HOST[:PORT]/";
+    const char *fault = connect_check_urls(o->urls, reason, sizeof reason);
+    if (dial_is_https(o->urls))
+        fault = "an https URL refers to an admin port: use wss://HOST[:PORT]";
+    if (o->name != NULL && !utf8_is_valid(slice_from_text(o->name)))
+        fault = "the option name must be UTF-8 text";
+    if (!utf8_is_valid(slice_from_text(login->username)) ||
+        !utf8_is_valid(slice_from_text(login->password)))
+        fault = "the credentials must be UTF-8 text";
     if (fault != NULL)
         return client_fail(error, HOLDFAST_INVALID, "%s", fault);
     if (o->ca != NULL && eaccess(o->ca, R_OK) != 0)
         return client_fail(error, HOLDFAST_INVALID, "%s: %s", o->ca, strerror(errno));
-    if (o->login == NULL && o->publisher.username == NULL &&
-        o->subscriber.username == NULL)
-        return client_fail(
-            error, HOLDFAST_INVALID,
-            "no credentials: set the option login, publisher or subscriber");
     return 0;
 }
 
 int
 client_create(const struct holdfast_options *options,
+              const struct client_login *login,
               struct holdfast **ret_client,
               struct holdfast_error *error)
 {
-    int code = check_options(options, error);
+    int code = check_options(options, login, error);
     if (code != 0)
         return code;
     struct holdfast *c = mem_calloc(1, sizeof *c);
     c->options = copy_options(options);
+    c->login = *login;
+    c->grace_by_ms = CLIENT_NEVER;
     c->close_by_ms = CLIENT_NEVER;
+    list_init(&c->publishers);
+    list_init(&c->orphans);
     (void)pthread_mutex_init(&c->lock, NULL);
+    (void)pthread_cond_init(&c->cancelled, NULL);
     c->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (c->stop_fd < 0 || getentropy(&c->next_address, sizeof c->next_address) != 0)
         code = client_fail(error, HOLDFAST_SYSTEM, "cannot create a client: %s",
                            strerror(errno));
-    if (code == 0 && options->login != NULL)
-        code = read_logins(c, options->login, error);
-    if (code == 0 && (!copy_login(&options->publisher, &c->publisher_login) ||
-                      !copy_login(&options->subscriber, &c->subscriber_login)))
-        code = client_fail(
-            error, HOLDFAST_INVALID,
-            "the username and password must each be at most 128 bytes of UTF-8");
     if (code == 0)
         *ret_client = c;
     else
@@ -151,10 +152,13 @@ client_destroy(struct holdfast *c)
     wsclient_free(c->adopted);
     if (c->stop_fd >= 0)
         (void)close(c->stop_fd);
+    (void)pthread_cond_destroy(&c->cancelled);
     (void)pthread_mutex_destroy(&c->lock);
+    bytes_fini(&c->declared);
     mem_free((char *)c->options.urls);
     mem_free((char *)c->options.ca);
     mem_free((char *)c->options.host);
+    mem_free((char *)c->options.name);
     mem_free_secret(c);
 }
 
@@ -171,7 +175,63 @@ client_unlock(struct holdfast *c)
 }
 
 bool
-client_is_stopping(const struct holdfast *c)
+client_wait(struct holdfast *c, pthread_cond_t *cond, uint64_t deadline_ms)
 {
-    return c->close_by_ms != CLIENT_NEVER;
+    if (deadline_ms == CLIENT_NEVER)
+        return pthread_cond_wait(cond, &c->lock) == 0;
+    struct timespec at = {.tv_sec = (time_t)(deadline_ms / 1000),
+                          .tv_nsec = (long)(deadline_ms % 1000) * 1000000};
+    return pthread_cond_clockwait(cond, &c->lock, CLOCK_MONOTONIC, &at) == 0;
+}
+
+int
+client_check_queue(const char *name, struct holdfast_error *error)
+{
+    static const char letters[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+    size_t size = name != NULL ? strspn(name, letters) : 0;
+    if (name == NULL ||
+        (size > 0 && size <= LIMIT_QUEUE_NAME_BYTES && name[size] == '\0'))
+        return 0;
+    return client_fail(error, HOLDFAST_INVALID,
+                       "'%.200s' is not a valid name: use 1 to %d letters, digits, "
+                       "hyphens, underscores or periods",
+                       name, LIMIT_QUEUE_NAME_BYTES);
+}
+
+void
+client_note_declared(struct holdfast *c, const char *name)
+{
+    uint64_t now = now_monotonic_ms();
+    if (now >= c->declared_ms + PROPAGATION_MS)
+        bytes_clear(&c->declared);
+    if (!client_has_just_declared(c, name))
+        bytes_put(&c->declared, name, strlen(name) + 1);
+    c->declared_ms = now;
+}
+
+bool
+client_has_just_declared(const struct holdfast *c, const char *name)
+{
+    const char *names = (const char *)c->declared.data;
+    if (name == NULL || now_monotonic_ms() >= c->declared_ms + PROPAGATION_MS)
+        return false;
+    for (size_t at = 0; at < c->declared.size; at += strlen(names + at) + 1)
+        if (strcmp(names + at, name) == 0)
+            return true;
+    return false;
+}
+
+void
+client_put_login(struct json_writer *w,
+                 const struct client_login *login,
+                 const char *role,
+                 bool is_copy)
+{
+    json_put_string(w, "username", login->username);
+    json_put_string(w, "password", login->password);
+    if (role == NULL)
+        return;
+    json_put_string(w, "role", role);
+    json_put_string(w, "queuetype", is_copy ? "copy" : "distribute");
 }

@@ -1,40 +1,58 @@
 /* The internal state of a libholdfast client. holdfast.c creates the client.
- * publisher.c and consumer.c each use a connection (connection.h) with its own thread.
+ * control.c, publisher.c and consumer.c use connections (connection.h), each of which
+ * has its own thread.
  *
- * One lock protects all mutable state of the client, its connections, its publisher and
- * its consumers. The lock is released while waiting, during socket I/O and during
+ * One lock protects all mutable state of the client, its connections, its publishers
+ * and its consumers. The lock is released while waiting, during socket I/O and during
  * application callbacks. */
 #ifndef HF_CLIENT_CLIENT_H
 #define HF_CLIENT_CLIENT_H
 
+#include "base/json.h"
+#include "base/list.h"
 #include "client/holdfast.h"
-#include "client/logins.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
 
 #define CLIENT_NEVER UINT64_MAX
 
-struct publisher;
 struct wsclient;
 
+/* An access key's id and secret, or the credentials of one role of a queue. */
+struct client_login {
+    char username[129];
+    char password[129];
+};
+
 struct holdfast {
-    /* The options with defaults applied. urls, ca and host are owned copies. */
+    /* The options with defaults applied. urls, ca, host and name are owned copies, and
+     * access_key is NULL. */
     struct holdfast_options options;
-    /* The username is empty if the role has no credentials. */
-    struct client_login publisher_login;
-    struct client_login subscriber_login;
+    struct client_login login;
     /* True if error messages should name holdfastctl flags instead of library
      * options. */
     bool has_flags;
 
-    /* The deadline for closing. CLIENT_NEVER until holdfast_stop(). */
+    /* The end of the grace period, and the deadline for publishes. Both are CLIENT_NEVER
+     * until holdfast_stop(). */
+    _Atomic uint64_t grace_by_ms;
     _Atomic uint64_t close_by_ms;
+    _Atomic size_t consumer_count; /* The consumers that have not been freed yet. */
     int stop_fd; /* An eventfd that becomes readable at holdfast_stop(). */
 
     pthread_mutex_t lock;
-    struct publisher *publisher; /* NULL until the first use. */
-    bool has_left_undone;        /* True if work was still pending at close_by_ms. */
+    /* Broadcast when a message is cancelled. holdfast_sleep() waits for it. */
+    pthread_cond_t cancelled;
+    struct list publishers; /* One publisher for each queue that has been used. */
+    /* The kept messages of consumers that have ended (struct client_delivery). They
+     * stay valid until the application settles them or closes the client. */
+    struct list orphans;
+    /* The names that the client has declared recently, each followed by a NUL, and the
+     * time of the last declaration. */
+    struct bytes declared;
+    uint64_t declared_ms;
+    bool has_left_undone; /* True if work was still pending at close_by_ms. */
     /* The index of the address that a new connection tries first. */
     size_t next_address;
     /* A WebSocket that holdfastctl has already opened, or NULL. The client's first
@@ -48,9 +66,11 @@ struct holdfast {
 /* Stores code and the formatted reason in error, unless error is NULL. Returns code. */
 int client_fail(struct holdfast_error *error, int code, const char *format, ...)
     PRINTF_LIKE(3, 4);
-/* Validates and copies the options and creates a client without connecting. Returns 0,
+/* Validates and copies the options and creates a client without connecting. It uses
+ * login instead of options->access_key, and does not read the environment. Returns 0,
  * HOLDFAST_INVALID or HOLDFAST_SYSTEM. */
 int client_create(const struct holdfast_options *options,
+                  const struct client_login *login,
                   struct holdfast **ret_client,
                   struct holdfast_error *error);
 
@@ -63,7 +83,27 @@ void client_lock(struct holdfast *client);
 /* Releases the client's lock. */
 void client_unlock(struct holdfast *client);
 
-/* Returns true after holdfast_stop(). Does not require the lock. */
-bool client_is_stopping(const struct holdfast *client);
+/* Waits for a condition, and releases the client's lock meanwhile. Returns false when
+ * the monotonic deadline_ms is reached. */
+bool client_wait(struct holdfast *client, pthread_cond_t *cond, uint64_t deadline_ms);
+/* Passes a line to the application's logger, or writes it to standard error. Call it
+ * without the lock. */
+void client_log(const struct holdfast *client,
+                enum holdfast_level level,
+                const char *format,
+                ...) PRINTF_LIKE(3, 4);
+/* Returns HOLDFAST_INVALID unless name is NULL or can be the name of a queue. */
+int client_check_queue(const char *name, struct holdfast_error *error);
+/* Remembers that the client has just declared a name. Requires the lock. */
+void client_note_declared(struct holdfast *client, const char *name);
+/* Returns true if the client has declared the name so recently that some nodes may not
+ * know it yet. name may be NULL. Requires the lock. */
+bool client_has_just_declared(const struct holdfast *client, const char *name);
+/* Writes the members that every login request has. role is NULL for a control
+ * connection. */
+void client_put_login(struct json_writer *w,
+                      const struct client_login *login,
+                      const char *role,
+                      bool is_copy);
 
 #endif

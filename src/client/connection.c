@@ -15,6 +15,8 @@
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
@@ -31,15 +33,25 @@
 /* The timeout for trying all addresses once. If HEARTBEATS heartbeat intervals are
  * longer, they apply instead. */
 #define ATTEMPT_MS      6000
-#define FRAMES_PER_READ 256 /* The frames to read before writing again. */
+#define FRAMES_PER_READ 256   /* The frames to read before writing again. */
+#define OUTAGE_LOG_MS   60000 /* The interval at which a continuing outage is logged. */
+#define CONTROL_PATH    "$control"
 
 /* holdfast.h includes no internal headers, so it duplicates these codes. */
 static_assert((int)HOLDFAST_WRONG_LOGIN == FAILURE_LOGIN &&
                   (int)HOLDFAST_QUEUE_FULL == FAILURE_QUEUE_FULL &&
                   (int)HOLDFAST_QUEUE_MEMORY_FULL == FAILURE_QUEUE_MEMORY &&
+                  (int)HOLDFAST_TOO_MANY_SLOTS == FAILURE_CAPACITY &&
                   (int)HOLDFAST_NO_SUCH_QUEUE == FAILURE_NO_QUEUE &&
-                  (int)HOLDFAST_TOO_LARGE == FAILURE_BODY_SIZE,
+                  (int)HOLDFAST_TOO_LARGE == FAILURE_BODY_SIZE &&
+                  (int)HOLDFAST_DENIED == FAILURE_DENIED,
               "the codes of rpc/error.h");
+
+static bool
+is_control(const struct connection *l)
+{
+    return l->role->name == NULL;
+}
 
 /* --- Functions for the roles --- */
 
@@ -54,12 +66,7 @@ connection_wake(struct connection *l)
 bool
 connection_await(struct connection *l, uint64_t deadline_ms)
 {
-    if (deadline_ms == CLIENT_NEVER)
-        return pthread_cond_wait(&l->changed, &l->client->lock) == 0;
-    struct timespec at = {.tv_sec = (time_t)(deadline_ms / 1000),
-                          .tv_nsec = (long)(deadline_ms % 1000) * 1000000};
-    return pthread_cond_clockwait(&l->changed, &l->client->lock, CLOCK_MONOTONIC,
-                                  &at) == 0;
+    return client_wait(l->client, &l->changed, deadline_ms);
 }
 
 void
@@ -71,9 +78,48 @@ connection_announce(struct connection *l)
 void
 connection_request(struct connection *l, struct slice request)
 {
+    l->sent_at_ms = now_monotonic_ms();
     if (l->pending++ == 0)
-        l->reply_by_ms = now_monotonic_ms() + l->client->options.answer_timeout_ms;
+        l->reply_by_ms = l->sent_at_ms + l->client->options.answer_timeout_ms;
     wsclient_send(l->ws, request, true);
+}
+
+void
+connection_log(struct connection *l, enum holdfast_level level, const char *format, ...)
+{
+    char text[sizeof l->reason.reason + 128];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    client_unlock(l->client);
+    client_log(l->client, level, "%s%s%s", l->queue_name, l->queue != NULL ? ": " : "",
+               text);
+    client_lock(l->client);
+}
+
+/* Logs an event. An outage is logged at its start, once a minute and at its end,
+ * regardless of the number of attempts to reconnect. */
+static void
+log_event(struct connection *l,
+          enum holdfast_event event,
+          const struct holdfast_error *reason)
+{
+    uint64_t now = now_monotonic_ms();
+    bool is_logged = l->outage_logged_ms != 0;
+    if (event == HOLDFAST_SESSION_LOST) {
+        connection_log(l, HOLDFAST_WARNING, "%s", reason->reason);
+    } else if (event == HOLDFAST_CONNECTED && is_logged) {
+        l->outage_logged_ms = 0;
+        connection_log(l, HOLDFAST_INFO, "the %s is connected again", l->role->name);
+    } else if (event == HOLDFAST_DISCONNECTED &&
+               (!is_logged || now >= l->outage_logged_ms + OUTAGE_LOG_MS)) {
+        l->outage_logged_ms = now;
+        connection_log(l, HOLDFAST_WARNING,
+                       "the %s is %sdisconnected and will try again: %s",
+                       is_control(l) ? "client" : l->role->name,
+                       is_logged ? "still " : "", reason->reason);
+    }
 }
 
 void
@@ -82,10 +128,11 @@ connection_notify(struct connection *l,
                   const struct holdfast_error *reason)
 {
     const struct holdfast_options *o = &l->client->options;
+    log_event(l, event, reason);
     if (o->listener == NULL)
         return;
     client_unlock(l->client);
-    o->listener(event, reason, o->listener_context);
+    o->listener(event, l->queue, reason, o->context);
     client_lock(l->client);
 }
 
@@ -119,7 +166,9 @@ tick(struct connection *l)
     uint64_t close_by_ms = l->client->close_by_ms;
     uint64_t now = now_monotonic_ms();
     l->has_seen_stop = close_by_ms != CLIENT_NEVER;
-    uint64_t due_ms = l->role->name != NULL ? l->role->tick_cb(l, now) : CLIENT_NEVER;
+    uint64_t due_ms = l->role->tick_cb(l, now);
+    if (l->role->handles_stop)
+        return due_ms;
     if (!l->is_over && now >= close_by_ms) {
         struct holdfast_error reason;
         (void)client_fail(&reason, HOLDFAST_CLOSED, "the client was closed");
@@ -174,7 +223,13 @@ send_login(struct connection *l)
     struct json_writer w;
     json_write_begin(&w, &text);
     json_object_begin(&w, NULL);
-    login_put(&w, l->login, l->role->name, l->client->options.is_copy);
+    client_put_login(&w, &l->client->login, l->role->name, l->client->options.is_copy);
+    json_put_string(&w, "clientname", l->client->options.name);
+    json_put_string(&w, "clientlibrary",
+                    l->client->has_flags ? "holdfastctl/" HOLDFAST_VERSION
+                                         : "holdfast-c/" HOLDFAST_VERSION);
+    if (!is_control(l) && !l->client->options.is_copy)
+        json_put_bool(&w, "extended", true);
     if (l->role->put_login_cb != NULL)
         l->role->put_login_cb(l, &w);
     json_object_end(&w);
@@ -191,7 +246,10 @@ handle_login(struct connection *l, const struct fields *reply)
         return false;
     l->is_logged_in = true;
     l->is_adopted = false;
-    connection_notify(l, HOLDFAST_CONNECTED, NULL);
+    l->has_tried = true;
+    connection_announce(l);
+    if (!is_control(l))
+        connection_notify(l, HOLDFAST_CONNECTED, NULL);
     return true;
 }
 
@@ -243,6 +301,23 @@ receive(struct connection *l)
     return true;
 }
 
+static void
+send_ping(struct connection *l, uint64_t now_ms)
+{
+    l->sent_at_ms = now_ms;
+    wsclient_ping(l->ws);
+}
+
+/* Returns the time by which the connection must send a frame, so that the server does
+ * not end it at the queue's consumer-timeout-secs. */
+static uint64_t
+send_by_ms(const struct connection *l)
+{
+    return l->is_logged_in && l->send_interval_ms != 0
+               ? l->sent_at_ms + l->send_interval_ms
+               : CLIENT_NEVER;
+}
+
 /* Sends pings and enforces the heartbeat and reply timeouts. It counts the heartbeat
  * intervals without input instead of measuring the time since the last input. A process
  * that was suspended therefore sends a ping before it declares the connection dead. */
@@ -257,8 +332,10 @@ check_keepalive(struct connection *l)
         if (++l->silent_heartbeats == HEARTBEATS)
             return set_failure(l, "the node did not respond to pings");
         l->heartbeat_at_ms = now + l->client->options.heartbeat_ms;
-        wsclient_ping(l->ws);
+        send_ping(l, now);
     }
+    if (now >= send_by_ms(l))
+        send_ping(l, now);
     return l->pending == 0 || now < l->reply_by_ms ||
            set_failure(l, "timed out waiting for a reply");
 }
@@ -300,6 +377,7 @@ run_socket(struct connection *l)
             /* Suspend the outage timeout, because no request is waiting for a reply. */
             l->fail_at_ms = 0;
         int events = (l->is_full ? 0 : POLLIN) | (st == ST_AGAIN ? POLLOUT : 0);
+        due_ms = MIN(due_ms, send_by_ms(l));
         sleep_until(l, (short)events, MIN(due_ms, l->heartbeat_at_ms));
     }
 }
@@ -312,13 +390,23 @@ is_final(const struct connection *l)
     int code = l->reason.code;
     if (l->is_adopted)
         return true;
-    /* These errors are permanent only for the initial check in holdfast_connect(),
-     * whose role has no name. A certificate that passed that check and fails later is
-     * probably being replaced. */
+    /* These errors are permanent only for a control connection, such as the initial
+     * check in holdfast_connect(). A certificate that passed that check and fails later
+     * is probably being replaced. */
     if (code == HOLDFAST_CERTIFICATE || code == HOLDFAST_INVALID)
-        return l->role->name == NULL;
+        return is_control(l);
     return code != HOLDFAST_CONNECTION && code != HOLDFAST_TOO_LARGE &&
            code != FAILURE_SESSION && !connection_is_retryable(code);
+}
+
+/* Reports a permanent error or an expired outage timeout to the role. */
+static void
+fail(struct connection *l, const struct holdfast_error *reason)
+{
+    l->role->fail_cb(l, reason);
+    if (l->logs_failure)
+        connection_log(l, HOLDFAST_ERROR, "the %s has stopped: %s", l->role->name,
+                       reason->reason);
 }
 
 /* Handles a failure. Selects the next address and schedules a retry with exponential
@@ -336,8 +424,13 @@ back_off(struct connection *l, enum status status)
     l->next_address++;
     l->client->last_status = status;
     l->client->last_failure = l->reason;
+    if (l->reason.code == HOLDFAST_NO_SUCH_QUEUE &&
+        client_has_just_declared(l->client, l->queue))
+        return;
+    l->has_tried = true;
+    connection_announce(l);
     if (is_final(l))
-        l->role->fail_cb(l, &l->reason);
+        fail(l, &l->reason);
     else
         connection_notify(l, HOLDFAST_DISCONNECTED, &l->reason);
 }
@@ -345,10 +438,7 @@ back_off(struct connection *l, enum status status)
 static void
 use_connection(struct connection *l)
 {
-    if (l->role->name != NULL)
-        run_socket(l);
-    else
-        l->is_over = true;
+    run_socket(l);
     struct wsclient *ws = l->ws;
     uint16_t close_code = wsclient_close_code(ws);
     l->ws = NULL;
@@ -403,6 +493,7 @@ try_connecting(struct connection *l)
         .urls = o->urls,
         .ca = o->ca,
         .host = o->host,
+        .queue = is_control(l) ? CONTROL_PATH : l->queue,
         .timeout_ms = MAX(ATTEMPT_MS, (uint64_t)HEARTBEATS * o->heartbeat_ms),
         .next_address = &l->next_address,
         .is_one_try = true,
@@ -432,8 +523,7 @@ static void
 step_outage(struct connection *l, uint64_t due_ms)
 {
     const struct holdfast_options *o = &l->client->options;
-    uint64_t limit_ms =
-        l->role->name != NULL ? o->outage_timeout_ms : o->connect_timeout_ms;
+    uint64_t limit_ms = is_control(l) ? o->connect_timeout_ms : o->outage_timeout_ms;
     uint64_t now = now_monotonic_ms();
     if (l->fail_at_ms == 0)
         l->fail_at_ms = limit_ms != 0 ? now + limit_ms : CLIENT_NEVER;
@@ -442,7 +532,7 @@ step_outage(struct connection *l, uint64_t due_ms)
         (void)client_fail(&reason, HOLDFAST_TIMEOUT, "no connection for %g s: %s",
                           (double)limit_ms / 1000, l->reason.reason);
         l->fail_at_ms = 0;
-        l->role->fail_cb(l, &reason);
+        fail(l, &reason);
     } else if (now >= l->retry_at_ms) {
         try_connecting(l);
     } else {
@@ -474,14 +564,15 @@ run_cb(void *context)
 }
 
 int
-connection_start(struct connection *l, struct holdfast_error *error)
+connection_start(struct connection *l, const char *queue, struct holdfast_error *error)
 {
     sigset_t all;
     sigset_t before;
-    if (l->role->name != NULL && l->login->username[0] == '\0')
-        return client_fail(error, HOLDFAST_INVALID,
-                           "no credentials are configured for the role %s",
-                           l->role->name);
+    int code = client_check_queue(queue, error);
+    if (code != 0)
+        return code;
+    if (queue != NULL)
+        l->queue = memcpy(l->queue_name, queue, strlen(queue) + 1);
     l->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (l->wake_fd < 0)
         return client_fail(error, HOLDFAST_SYSTEM, "eventfd: %s", strerror(errno));

@@ -1,6 +1,6 @@
 /* An authenticated connection that reconnects automatically and runs on its own
- * thread. It handles addresses, backoff, pings and timeouts. Its role, which is the
- * publisher or a consumer, handles the requests and replies.
+ * thread. It handles addresses, backoff, pings and timeouts. Its role, which is a
+ * publisher, a consumer or a control request, handles the requests and replies.
  *
  *   idle ──needed──► connecting ──► logging in ──► logged in
  *     ▲                  │              │              │
@@ -15,6 +15,7 @@
 #ifndef HF_CLIENT_CONNECTION_H
 #define HF_CLIENT_CONNECTION_H
 
+#include "base/limits.h"
 #include "client/client.h"
 #include "client/fields.h"
 
@@ -22,9 +23,11 @@ struct connection;
 
 /* The callbacks of a role. They run on the connection's thread with the lock held. */
 struct connection_role {
-    /* The role name in the login request. If it is NULL, the connection does not log
-     * in, calls only fail_cb, and ends when it has reached the queue. */
+    /* The role name in the login request, or NULL for a control connection. */
     const char *name;
+    /* If true, the role ends the connection itself after holdfast_stop(). Otherwise the
+     * connection fails with HOLDFAST_CLOSED at the client's close_by_ms. */
+    bool handles_stop;
     /* Performs the role's scheduled work, even while disconnected. Returns the time by
      * which it must be called again. It is also called after incoming frames,
      * connection_wake() and holdfast_stop(). */
@@ -47,20 +50,28 @@ struct connection_role {
 struct connection {
     struct holdfast *client;
     const struct connection_role *role;
-    const struct client_login *login;
 
     /* The role sets the following fields. */
-    bool is_needed; /* If false, the thread does not reconnect. */
-    bool is_full;   /* If true, reading is paused. */
-    bool is_over;   /* If true, the thread ends. */
+    bool is_needed;    /* If false, the thread does not reconnect. */
+    bool is_full;      /* If true, reading is paused. */
+    bool is_over;      /* If true, the thread ends. */
+    bool logs_failure; /* If true, a permanent failure is logged. */
+    /* A ping is sent if nothing has been sent for this long. 0 disables that. */
+    uint64_t send_interval_ms;
 
     /* The role may read the following fields. */
     struct wsclient *ws; /* NULL while disconnected. */
     bool is_logged_in;
+    bool
+        has_tried; /* True after the first attempt to log in has succeeded or failed. */
+    /* The name of the queue. It is NULL for a control connection, and if the URLs select
+     * the queue. */
+    const char *queue;
     pthread_t thread;
     pthread_cond_t changed; /* Application threads wait on this condition. */
 
     /* The following fields are private. */
+    char queue_name[LIMIT_QUEUE_NAME_BYTES + 1]; /* The storage of `queue`. */
     int wake_fd;
     bool is_woken;
     bool has_seen_stop;
@@ -76,13 +87,17 @@ struct connection {
     uint64_t reply_by_ms; /* The deadline for the next reply if pending > 0. */
     uint64_t heartbeat_at_ms;
     unsigned silent_heartbeats;
+    uint64_t sent_at_ms; /* The time at which the last request or ping was queued. */
+    /* The time at which the current outage was last logged, or 0. */
+    uint64_t outage_logged_ms;
     struct holdfast_error reason; /* The last failure. */
 };
 
-/* Starts the thread. The caller must set client, role, login and is_needed first.
- * Returns 0, HOLDFAST_INVALID if the role has no credentials, or HOLDFAST_SYSTEM. Do
- * not call connection_join() after a failure. */
-int connection_start(struct connection *l, struct holdfast_error *error);
+/* Starts the thread. The caller must set client, role and is_needed first. queue is
+ * copied and may be NULL. Returns 0, HOLDFAST_INVALID for an invalid queue name, or
+ * HOLDFAST_SYSTEM. Do not call connection_join() after a failure. */
+int
+connection_start(struct connection *l, const char *queue, struct holdfast_error *error);
 /* Waits for the thread to end and frees its resources. Call it without the lock. */
 void connection_join(struct connection *l);
 /* Wakes the thread, which then calls tick_cb and feed_cb. */
@@ -95,8 +110,13 @@ bool connection_await(struct connection *l, uint64_t deadline_ms);
 void connection_announce(struct connection *l);
 /* Queues a request. The server must reply within answer_timeout_ms. */
 void connection_request(struct connection *l, struct slice request);
-/* Reports an event to the application's `listener` callback, if there is one. Releases
- * the client's lock during the call. */
+/* Logs a line that begins with the name of the queue. It formats the arguments first,
+ * and then releases the client's lock while the logger runs. */
+void
+connection_log(struct connection *l, enum holdfast_level level, const char *format, ...)
+    PRINTF_LIKE(3, 4);
+/* Logs an event and reports it to the application's `listener` callback, if there is
+ * one. Releases the client's lock during both. */
 void connection_notify(struct connection *l,
                        enum holdfast_event event,
                        const struct holdfast_error *reason);

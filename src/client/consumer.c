@@ -1,103 +1,266 @@
-/* Implements holdfast_consume(). The caller's thread runs the application's handler,
- * which returns a verdict (ack, retry, reject or keep) for each message. The
- * connection's thread maintains the session (holdfast-protocol(7), "Sessions") and
- * sends the verdicts. The threads exchange messages through the set in unacked.h.
+/* Maintains a consumer's session (holdfast-protocol(7), "Sessions") on the connection's
+ * thread. It receives messages, sends verdicts, adjusts the capacity and cancels
+ * handlers. None of this waits for a handler.
  *
- * To finish, the consumer lowers its capacity (its limit of in-flight messages) to 1 to
- * stop further deliveries. It handles the messages that it has received, and sends the
- * logout immediately after the last verdict. */
+ * A consumer finishes in these steps:
+ *
+ * 1. It lowers its capacity to 0, and returns the messages that no handler has started.
+ * 2. It waits for the running handlers and the kept messages.
+ * 3. If it was stopped and the grace period ends first, it cancels the remaining
+ *    messages and requeues them.
+ * 4. It sends the logout immediately after the last verdict. */
+#include "client/consumer.h"
+
 #include "base/now.h"
-#include "client/connection.h"
-#include "client/message.h"
-#include "client/unacked.h"
 #include "rpc/error.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 
 /* The session is abandoned if resuming is rejected for this long. */
-#define RESUME_MS      5000
-#define RETRY_MAX_SECS 300
+#define RESUME_MS            5000
+#define SEND_INTERVAL_MAX_MS 30000
 
-struct client_consumer {
-    struct connection connection;
-    struct holdfast_consume_options options;
-    struct unacked_set unacked_set;
-    uint64_t handled;
-    /* The number of handled messages whose verdict was not HOLDFAST_KEEP. */
-    uint64_t settled;
-    uint64_t busy_ms; /* The time of the last activity or login. */
-    bool is_finishing;
-    /* If true, even messages that have already arrived are not handled. */
-    bool is_handling_stopped;
-    struct holdfast_error error;
-
-    /* The state of the session. */
-    char session[HOLDFAST_ID_SIZE]; /* The session id, or empty. */
-    bool has_received;
-    uint64_t refused_ms; /* The time of the first rejected resume, or 0. */
-
-    /* The state of the current socket. */
-    uint64_t capacity; /* The capacity last sent to the server. 0 forces an update. */
-    /* If true, verdicts wait until the session's messages have been redelivered. */
-    bool is_catching_up;
-    bool has_logged_out;
-};
-
-static struct client_consumer *
+static struct holdfast_consumer *
 consumer_of(struct connection *l)
 {
-    return CONTAINER_OF(l, struct client_consumer, connection);
+    return CONTAINER_OF(l, struct holdfast_consumer, connection);
 }
 
 static bool
-is_copy(const struct client_consumer *c)
+is_copy(const struct holdfast_consumer *c)
 {
     return c->connection.client->options.is_copy;
 }
 
-static bool
-has_work(const struct client_consumer *c)
+/* Returns the end of the grace period, or CLIENT_NEVER if nothing has stopped c. */
+static uint64_t
+stop_by_ms(const struct holdfast_consumer *c)
 {
-    const size_t *count = c->unacked_set.count;
-    return count[UNACKED_WAITING] + count[UNACKED_HANDLING] + count[UNACKED_SETTLED] >
-           0;
+    uint64_t grace_by_ms = c->connection.client->grace_by_ms;
+    return MIN(c->stop_by_ms, grace_by_ms);
+}
+
+/* Returns the number of messages that the option max_messages still allows. */
+static uint64_t
+messages_left(const struct holdfast_consumer *c)
+{
+    return c->options.max_messages != 0 ? c->options.max_messages - c->started
+                                        : UINT32_MAX;
 }
 
 static bool
-is_all_confirmed(const struct client_consumer *c)
+is_finishing(const struct holdfast_consumer *c)
+{
+    return stop_by_ms(c) != CLIENT_NEVER || c->has_idled_out || messages_left(c) == 0;
+}
+
+/* Returns true if the consumer must wait for the application before it logs out. */
+static bool
+awaits_application(const struct holdfast_consumer *c)
+{
+    LIST_FOREACH (node, &c->deliveries) {
+        const struct client_delivery *d = delivery_of_node(node);
+        if (d->cancellation == HOLDFAST_NOT_CANCELLED &&
+            (d->call != NULL || !c->options.requeues_kept))
+            return true;
+    }
+    return false;
+}
+
+static bool
+has_work(const struct holdfast_consumer *c)
+{
+    const size_t *count = c->unacked_set.count;
+    return count[UNACKED_WAITING] + count[UNACKED_SETTLED] > 0 || awaits_application(c);
+}
+
+static bool
+is_all_confirmed(const struct holdfast_consumer *c)
 {
     return !has_work(c) && c->unacked_set.count[UNACKED_SENT] == 0;
 }
 
-static void
-begin_finishing(struct client_consumer *c)
-{
-    if (!c->is_finishing)
-        c->capacity = 0;
-    c->is_finishing = true;
-}
+/* --- Slots --- */
 
-/* Stops handling messages. The logout requeues the messages that were not handled. */
-static void
-stop_handling(struct client_consumer *c)
-{
-    c->is_finishing = c->is_handling_stopped = true;
-    c->connection.is_full = false;
-    unacked_set_forget_all(&c->unacked_set, UNACKED_WAITING);
-}
-
-/* Returns the capacity to request, which is at least 1. It shrinks as max_messages
- * approaches, because a message that is received but not handled moves to the back of
- * the queue. */
+/* Returns the number of slots that the application does not occupy. A cancelled handler
+ * may hang, so it occupies a full batch. If all handlers are cancelled, no thread can
+ * be expected to start prefetched messages. */
 static uint64_t
-wanted_capacity(const struct client_consumer *c)
+free_slots(const struct holdfast_consumer *c)
 {
-    if (c->is_finishing)
-        return 1;
-    if (c->options.max_messages == 0)
-        return c->options.capacity;
-    return MIN(c->options.capacity, c->options.max_messages - c->settled);
+    const struct holdfast_consume_options *o = &c->options;
+    uint64_t slots = (uint64_t)o->concurrency * o->batch_size;
+    uint64_t occupied = c->delivery_count + c->unused_batch_slots;
+    if (c->cancelled_calls < o->concurrency)
+        slots += o->prefetch;
+    return MIN(slots - MIN(slots, occupied), messages_left(c));
+}
+
+uint64_t
+consumer_startable(const struct holdfast_consumer *c)
+{
+    /* Copy mode cannot return messages, so it still handles those that have arrived. */
+    return is_finishing(c) && !is_copy(c) ? 0 : free_slots(c);
+}
+
+/* Returns the capacity to offer. The server counts the application's unsettled messages
+ * against it. */
+static uint64_t
+wanted_capacity(const struct holdfast_consumer *c)
+{
+    if (is_finishing(c) || c->is_overfull)
+        return 0;
+    return free_slots(c) + c->unacked_set.count[UNACKED_HANDLING];
+}
+
+/* Pauses reading while no slot is free. Copy mode has no other flow control. */
+static void
+limit_copy_input(struct holdfast_consumer *c)
+{
+    struct connection *l = &c->connection;
+    bool was_full = l->is_full;
+    if (messages_left(c) == 0)
+        unacked_set_forget_all(&c->unacked_set, UNACKED_WAITING);
+    l->is_full = c->unacked_set.count[UNACKED_WAITING] >= MAX(free_slots(c), 1);
+    if (was_full && !l->is_full)
+        connection_wake(l); /* Input may be in buffers that poll() does not report. */
+}
+
+/* Returns the newest messages to the queue until each waiting message has a free slot.
+ *
+ * The server delivers too many if it learns of a lower capacity late, or if it removed
+ * one of the application's messages during an outage. In the second case it would
+ * deliver the returned message again immediately. The consumer therefore offers a
+ * capacity of 0 until it has a free slot. */
+static void
+return_excess(struct holdfast_consumer *c)
+{
+    struct unacked_set *set = &c->unacked_set;
+    uint64_t startable = consumer_startable(c);
+    if (set->count[UNACKED_WAITING] != startable)
+        c->is_overfull = set->count[UNACKED_WAITING] > startable;
+    while (set->count[UNACKED_WAITING] > startable) {
+        struct unacked *x = unacked_set_last(set, UNACKED_WAITING);
+        x->verdict = VERDICT_UNSEEN;
+        unacked_set_move(set, x, UNACKED_SETTLED);
+    }
+}
+
+/* --- Settling and cancelling --- */
+
+/* Separates d from its protocol state and returns that state, or NULL. */
+static struct unacked *
+detach(struct client_delivery *d)
+{
+    struct unacked *x = d->unacked;
+    d->unacked = NULL;
+    if (x != NULL)
+        x->delivery = NULL;
+    return x;
+}
+
+void
+consumer_settle(struct holdfast_consumer *c,
+                struct client_delivery *d,
+                enum unacked_verdict verdict,
+                const struct nack_details *details)
+{
+    struct unacked *x = detach(d);
+    if (x == NULL)
+        return;
+    x->verdict = verdict;
+    if (details != NULL)
+        x->details = *details;
+    if (is_copy(c))
+        unacked_set_forget(&c->unacked_set, x);
+    else
+        unacked_set_move(&c->unacked_set, x, UNACKED_SETTLED);
+}
+
+/* Signals the handler to stop. If the message is still unsettled, the consumer forgets
+ * it without sending a verdict. */
+static void
+cancel(struct holdfast_consumer *c,
+       struct client_delivery *d,
+       enum holdfast_cancellation cause)
+{
+    struct unacked *x = detach(d);
+    if (x != NULL)
+        unacked_set_forget(&c->unacked_set, x);
+    if (d->cancellation != HOLDFAST_NOT_CANCELLED)
+        return;
+    d->cancellation = cause;
+    if (d->call != NULL && !d->call->is_cancelled) {
+        d->call->is_cancelled = true;
+        c->cancelled_calls++;
+        c->unused_batch_slots += c->options.batch_size - d->call->count;
+    }
+    (void)pthread_cond_broadcast(&c->connection.client->cancelled);
+}
+
+static void
+cancel_all(struct holdfast_consumer *c, enum holdfast_cancellation cause)
+{
+    unacked_set_forget_all(&c->unacked_set, UNACKED_WAITING);
+    LIST_FOREACH (node, &c->deliveries)
+        cancel(c, delivery_of_node(node), cause);
+}
+
+/* Cancels the application's messages and requeues those that are unsettled. Returns the
+ * number of requeued messages. */
+static size_t
+requeue_all(struct holdfast_consumer *c)
+{
+    size_t count = c->unacked_set.count[UNACKED_HANDLING];
+    LIST_FOREACH (node, &c->deliveries)
+        consumer_settle(c, delivery_of_node(node), VERDICT_REQUEUE, NULL);
+    cancel_all(c, HOLDFAST_CANCEL_SHUTDOWN);
+    return count;
+}
+
+/* Returns the oldest delivery that is not cancelled, or NULL. All deliveries have the
+ * same timeout, so it has the earliest deadline. */
+static struct client_delivery *
+oldest_active(const struct holdfast_consumer *c)
+{
+    LIST_FOREACH (node, &c->deliveries)
+        if (delivery_of_node(node)->cancellation == HOLDFAST_NOT_CANCELLED)
+            return delivery_of_node(node);
+    return NULL;
+}
+
+/* Cancels and retries the messages whose handler timeout has expired. Returns the next
+ * deadline. */
+static uint64_t
+expire_handlers(struct holdfast_consumer *c, uint64_t now_ms)
+{
+    struct client_delivery *d;
+    /* Each iteration cancels one delivery. It searches from the start of the list,
+     * because logging releases the lock. */
+    while ((d = oldest_active(c)) != NULL && now_ms >= d->deadline_ms) {
+        struct nack_details details = {.has_delay = false};
+        bool is_unsettled = d->unacked != NULL;
+        (void)snprintf(details.reason, sizeof details.reason,
+                       "Timeout: the handler did not finish within %g s",
+                       (double)c->options.timeout_ms / 1000);
+        consumer_settle(c, d, VERDICT_RETRY, &details);
+        cancel(c, d, HOLDFAST_CANCEL_TIMEOUT);
+        if (is_unsettled)
+            connection_log(&c->connection, HOLDFAST_ERROR,
+                           "message %s will be retried: %s", d->id, details.reason);
+    }
+    return d != NULL ? d->deadline_ms : CLIENT_NEVER;
+}
+
+/* Ends the connection's thread and the handler threads. */
+static void
+end_consumer(struct holdfast_consumer *c, enum holdfast_cancellation cause)
+{
+    cancel_all(c, cause);
+    c->connection.is_over = true;
+    (void)pthread_cond_broadcast(&c->work);
 }
 
 /* --- The session --- */
@@ -105,7 +268,7 @@ wanted_capacity(const struct client_consumer *c)
 static void
 put_login_cb(struct connection *l, struct json_writer *w)
 {
-    struct client_consumer *c = consumer_of(l);
+    struct holdfast_consumer *c = consumer_of(l);
     if (is_copy(c))
         return;
     c->capacity = wanted_capacity(c);
@@ -120,19 +283,19 @@ put_login_cb(struct connection *l, struct json_writer *w)
  * a "context" member, which the server echoes. That distinguishes its reply from the
  * replies to acks and other verdicts. */
 static void
-send_capacity(struct client_consumer *c)
+send_capacity(struct holdfast_consumer *c)
 {
     char text[64];
     c->capacity = wanted_capacity(c);
+    c->capacity_requests++;
     (void)snprintf(text, sizeof text, "{\"capacity\":%llu,\"context\":\"capacity\"}",
                    (unsigned long long)c->capacity);
     connection_request(&c->connection, slice_from_text(text));
 }
 
 static void
-send_logout(struct client_consumer *c)
+send_logout(struct holdfast_consumer *c)
 {
-    stop_handling(c);
     c->has_logged_out = true;
     connection_request(&c->connection,
                        slice_from_text("{\"logout\":true,\"context\":\"logout\"}"));
@@ -143,7 +306,7 @@ send_logout(struct client_consumer *c)
  * to an earlier resume was lost along with the new session id. A session that never
  * received a message was probably not saved, so it is abandoned immediately. */
 static void
-handle_rejected_resume(struct client_consumer *c)
+handle_rejected_resume(struct holdfast_consumer *c)
 {
     struct holdfast_error reason;
     uint64_t now = now_monotonic_ms();
@@ -155,26 +318,42 @@ handle_rejected_resume(struct client_consumer *c)
     if (!c->has_received)
         return;
     c->has_received = false;
-    unacked_set_forget_all(&c->unacked_set, UNACKED_WAITING);
+    cancel_all(c, HOLDFAST_CANCEL_SESSION_LOST);
+    unacked_set_forget_all(&c->unacked_set, UNACKED_SETTLED);
     (void)client_fail(&reason, FAILURE_SESSION,
                       "the session cannot be resumed: its in-flight messages will be "
                       "redelivered, possibly to other consumers");
     connection_notify(&c->connection, HOLDFAST_SESSION_LOST, &reason);
 }
 
+/* Returns the longest time for which the consumer may send nothing. */
+static uint64_t
+send_interval_ms(const struct fields *reply)
+{
+    struct fields settings;
+    const struct slice *raw = fields_find(reply, "settings", JSON_OBJECT);
+    uint64_t secs =
+        raw != NULL && fields_parse(&settings, *raw)
+            ? MIN(fields_number(&settings, "consumer-timeout-secs"), UINT32_MAX)
+            : 0;
+    return secs != 0 ? MIN(secs * 1000 / 3, SEND_INTERVAL_MAX_MS)
+                     : SEND_INTERVAL_MAX_MS;
+}
+
 static void
 handle_login_cb(struct connection *l, const struct fields *reply)
 {
-    struct client_consumer *c = consumer_of(l);
+    struct holdfast_consumer *c = consumer_of(l);
     uint64_t code = fields_number(reply, "code");
     if (code == FAILURE_SESSION)
         handle_rejected_resume(c);
     if (code != 0)
         return;
     (void)fields_copy(reply, "sessionid", c->session, sizeof c->session);
+    l->send_interval_ms = send_interval_ms(reply);
     c->refused_ms = 0;
     c->busy_ms = now_monotonic_ms();
-    c->is_catching_up = c->unacked_set.count[UNACKED_SETTLED] > 0;
+    c->is_catching_up = !is_copy(c) && c->has_received;
     if (c->is_catching_up)
         /* The reply to this request arrives after the redelivered messages, and so
          * marks their end. */
@@ -184,19 +363,35 @@ handle_login_cb(struct connection *l, const struct fields *reply)
 static void
 lost_cb(struct connection *l, uint16_t close_code)
 {
-    struct client_consumer *c = consumer_of(l);
+    struct holdfast_consumer *c = consumer_of(l);
     (void)close_code;
     unacked_set_requeue_sent(&c->unacked_set);
+    c->capacity_requests = 0;
     c->has_logged_out = false;
 }
 
 static void
 fail_cb(struct connection *l, const struct holdfast_error *reason)
 {
-    struct client_consumer *c = consumer_of(l);
-    if (reason->code != HOLDFAST_CLOSED) {
-        c->error = *reason;
-    } else if (!is_all_confirmed(c)) {
+    struct holdfast_consumer *c = consumer_of(l);
+    c->error = *reason;
+    end_consumer(c, HOLDFAST_CANCEL_SESSION_LOST);
+}
+
+/* Requeues the remaining messages after the grace period. Ends the consumer if the
+ * server has not confirmed all verdicts by give_up_ms. */
+static void
+end_grace_period(struct holdfast_consumer *c, uint64_t now_ms, uint64_t give_up_ms)
+{
+    struct connection *l = &c->connection;
+    size_t count = requeue_all(c);
+    if (count > 0 && !is_copy(c))
+        connection_log(l, HOLDFAST_WARNING,
+                       "the grace period has ended, so %zu unfinished %s requeued",
+                       count, count == 1 ? "message is" : "messages are");
+    if (now_ms < give_up_ms)
+        return;
+    if (!is_all_confirmed(c) && c->error.code == 0) {
         l->client->has_left_undone = true;
         (void)client_fail(&c->error, HOLDFAST_TIMEOUT,
                           "the close timeout expired: messages without a confirmed ack "
@@ -204,47 +399,67 @@ fail_cb(struct connection *l, const struct holdfast_error *reason)
     }
     if (l->is_logged_in && !c->has_logged_out && !is_copy(c))
         send_logout(c);
-    l->is_over = true;
+    end_consumer(c, HOLDFAST_CANCEL_SHUTDOWN);
+}
+
+/* Enforces idle_timeout_ms, and returns the time of the next check. */
+static uint64_t
+check_idle(struct holdfast_consumer *c, uint64_t now_ms)
+{
+    uint64_t idle_at_ms = c->busy_ms + c->options.idle_timeout_ms;
+    if (c->options.idle_timeout_ms == 0 || !c->connection.is_logged_in ||
+        !is_all_confirmed(c))
+        return CLIENT_NEVER;
+    c->has_idled_out |= now_ms >= idle_at_ms;
+    return c->has_idled_out ? CLIENT_NEVER : idle_at_ms;
 }
 
 static uint64_t
 tick_cb(struct connection *l, uint64_t now_ms)
 {
-    struct client_consumer *c = consumer_of(l);
-    uint64_t idle_at_ms = CLIENT_NEVER;
-    if (c->options.idle_timeout_ms != 0 && l->is_logged_in && is_all_confirmed(c))
-        idle_at_ms = c->busy_ms + c->options.idle_timeout_ms;
-    if (client_is_stopping(l->client) || now_ms >= idle_at_ms)
-        begin_finishing(c);
+    struct holdfast_consumer *c = consumer_of(l);
+    if (l->is_over)
+        return CLIENT_NEVER;
+    uint64_t handler_ms = expire_handlers(c, now_ms);
+    uint64_t idle_ms = check_idle(c, now_ms);
+    uint64_t stop_ms = stop_by_ms(c);
+    if (is_copy(c))
+        limit_copy_input(c);
+    else
+        return_excess(c);
+    if (now_ms >= stop_ms) {
+        stop_ms += l->client->options.close_timeout_ms;
+        end_grace_period(c, now_ms, stop_ms);
+    }
+    if (is_finishing(c) && !has_work(c))
+        (void)requeue_all(c); /* Only the option requeues_kept leaves any messages. */
     /* Do not reconnect only to log out. */
-    if (c->is_finishing && is_all_confirmed(c) && (l->ws == NULL || is_copy(c)))
-        l->is_over = true;
-    return c->is_finishing ? CLIENT_NEVER : idle_at_ms;
+    if (is_finishing(c) && is_all_confirmed(c) && (l->ws == NULL || is_copy(c)))
+        end_consumer(c, HOLDFAST_CANCEL_SHUTDOWN);
+    return MIN(MIN(handler_ms, idle_ms), stop_ms);
 }
 
 /* --- Messages and verdicts --- */
 
-static uint64_t
-retry_secs(const struct client_consumer *c, const struct unacked *x)
-{
-    uint64_t first = (uint64_t)MAX(c->options.retry_delay_secs, 0);
-    uint64_t doubled = first << MIN(x->deliveries - 1, 16);
-    return MIN(doubled, MAX(first, RETRY_MAX_SECS));
-}
-
 static void
-send_verdict(struct client_consumer *c, struct unacked *x)
+send_verdict(struct holdfast_consumer *c, struct unacked *x)
 {
     struct bytes text = {0};
     struct json_writer w;
     json_write_begin(&w, &text);
     json_object_begin(&w, NULL);
     json_put_string(&w, "id", x->id);
-    json_put_u64(&w, "ack", x->verdict == HOLDFAST_ACK);
-    if (x->verdict == HOLDFAST_RETRY)
-        json_put_u64(&w, "retry", retry_secs(c, x));
-    if (x->verdict != HOLDFAST_ACK && x->reason[0] != '\0')
-        json_put_string(&w, "reason", x->reason);
+    json_put_u64(&w, "ack", x->verdict == VERDICT_ACK);
+    if (x->verdict == VERDICT_RETRY && x->details.has_delay)
+        json_put_u64(&w, "retry", x->details.delay_secs);
+    else if (x->verdict == VERDICT_RETRY)
+        json_put_bool(&w, "retry", true);
+    else if (x->verdict == VERDICT_REQUEUE)
+        json_put_bool(&w, "requeue", true);
+    else if (x->verdict == VERDICT_UNSEEN)
+        json_put_bool(&w, "unseen", true);
+    if (x->verdict != VERDICT_ACK && x->details.reason[0] != '\0')
+        json_put_string(&w, "reason", x->details.reason);
     json_object_end(&w);
     connection_request(&c->connection, slice_of(text.data, text.size));
     bytes_fini(&text);
@@ -254,162 +469,114 @@ send_verdict(struct client_consumer *c, struct unacked *x)
 static void
 feed_cb(struct connection *l)
 {
-    struct client_consumer *c = consumer_of(l);
+    struct holdfast_consumer *c = consumer_of(l);
     if (is_copy(c) || c->is_catching_up || c->has_logged_out)
         return;
+    /* Send the capacity first. Otherwise a verdict could trigger a delivery for a slot
+     * that is not free. */
     if (c->capacity != wanted_capacity(c))
         send_capacity(c);
     while (c->unacked_set.count[UNACKED_SETTLED] > 0)
         send_verdict(c, unacked_set_first(&c->unacked_set, UNACKED_SETTLED));
-    if (c->is_finishing && !has_work(c))
+    /* Messages can arrive until the server has confirmed the capacity of 0. They must
+     * be returned before the logout, which would count them as delivered. */
+    if (is_finishing(c) && c->capacity == 0 && c->capacity_requests == 0 &&
+        c->unacked_set.count[UNACKED_HANDLING] == 0 && !has_work(c))
         send_logout(c);
 }
 
 static bool
-handle_reply(struct client_consumer *c, const struct fields *reply)
+handle_reply(struct holdfast_consumer *c, const struct fields *reply)
 {
     struct holdfast_error error;
     const struct slice *context = fields_find(reply, "context", JSON_STRING);
-    if (context != NULL) {
-        c->is_catching_up = false;
-        if (slice_equal(*context, slice_from_text("logout")))
-            c->connection.is_over = true;
+    int code = connection_read_refusal(reply, &error);
+    if (context != NULL && slice_equal(*context, slice_from_text("logout"))) {
+        end_consumer(c, HOLDFAST_CANCEL_SHUTDOWN);
         return true;
     }
-    int code = connection_read_refusal(reply, &error);
-    if (c->unacked_set.count[UNACKED_SENT] == 0 || connection_is_retryable(code))
+    size_t expected =
+        context != NULL ? c->capacity_requests : c->unacked_set.count[UNACKED_SENT];
+    if (expected == 0 || connection_is_retryable(code))
         return false;
-    unacked_set_handle_reply(&c->unacked_set, code);
-    c->busy_ms = now_monotonic_ms();
+    if (context != NULL) {
+        c->capacity_requests--;
+        c->is_catching_up = false;
+    } else {
+        unacked_set_handle_reply(&c->unacked_set, code);
+        c->busy_ms = now_monotonic_ms();
+    }
     /* FAILURE_NO_MESSAGE is not an error here. It means that an earlier ack or other
      * verdict for the message succeeded, or that the message was removed. */
     if (code != 0 && code != FAILURE_NO_MESSAGE && code != FAILURE_NACK) {
         c->error = error;
-        stop_handling(c);
+        c->stop_by_ms = MIN(c->stop_by_ms, now_monotonic_ms());
+        connection_log(&c->connection, HOLDFAST_ERROR,
+                       "the subscriber stops, because a request failed: %s",
+                       error.reason);
     }
     return true;
 }
 
 static bool
-handle_delivery(struct client_consumer *c, const struct fields *frame)
+handle_delivery(struct holdfast_consumer *c, const struct fields *frame)
 {
     c->has_received = true;
-    if (is_copy(c) && c->is_finishing)
+    if (is_copy(c) && is_finishing(c))
         return true;
-    unacked_set_add(&c->unacked_set, frame);
-    size_t waiting = c->unacked_set.count[UNACKED_WAITING];
-    /* Copy mode has no capacity, so pause reading for flow control. */
-    c->connection.is_full = is_copy(c) && waiting >= c->options.capacity;
-    return is_copy(c) || waiting <= 2 * LIMIT_CAPACITY;
+    unacked_set_add(&c->unacked_set, frame, now_monotonic_ms());
+    if (is_copy(c))
+        limit_copy_input(c);
+    return c->unacked_set.count[UNACKED_WAITING] <= 2 * LIMIT_CAPACITY;
+}
+
+/* Handles a frame that may be a revocation. A verdict that is already queued is still
+ * sent, and fails harmlessly. */
+static void
+handle_revocation(struct holdfast_consumer *c, const struct fields *frame)
+{
+    char id[HOLDFAST_ID_SIZE];
+    bool is_timeout = fields_find(frame, "timedout", JSON_TRUE) != NULL;
+    bool is_removed = fields_find(frame, "deleted", JSON_TRUE) != NULL ||
+                      fields_find(frame, "movedtodlq", JSON_TRUE) != NULL;
+    if ((!is_timeout && !is_removed) || !fields_copy(frame, "id", id, sizeof id))
+        return;
+    struct unacked *x = unacked_set_find(&c->unacked_set, id);
+    if (x != NULL && x->state == UNACKED_WAITING) {
+        unacked_set_forget(&c->unacked_set, x);
+    } else if (x != NULL && x->state == UNACKED_HANDLING) {
+        cancel(c, x->delivery, HOLDFAST_CANCEL_REVOKED);
+        connection_log(&c->connection, HOLDFAST_WARNING, "message %s was cancelled: %s",
+                       id,
+                       is_timeout ? "the queue's ack-timeout-secs has expired"
+                                  : "an operator has removed it");
+    }
 }
 
 static bool
-take_cb(struct connection *l, const struct fields *frame)
+handle_frame_cb(struct connection *l, const struct fields *frame)
 {
-    struct client_consumer *c = consumer_of(l);
-    char id[HOLDFAST_ID_SIZE];
+    struct holdfast_consumer *c = consumer_of(l);
     bool is_valid = true;
-    bool is_revocation = fields_find(frame, "deleted", JSON_TRUE) != NULL ||
-                         fields_find(frame, "movedtodlq", JSON_TRUE) != NULL;
     if (fields_find(frame, "status", JSON_STRING) != NULL)
         is_valid = handle_reply(c, frame);
     else if (fields_find(frame, "body", JSON_STRING) != NULL)
         is_valid = handle_delivery(c, frame);
-    else if (is_revocation && fields_copy(frame, "id", id, sizeof id))
-        unacked_set_withdraw(&c->unacked_set, id);
-    if (c->is_handling_stopped)
-        stop_handling(c);
+    else
+        handle_revocation(c, frame);
     if (c->unacked_set.count[UNACKED_WAITING] > 0)
-        connection_announce(l);
+        (void)pthread_cond_signal(&c->work);
     return is_valid;
 }
 
-/* --- On the caller's thread --- */
-
-static void
-handle(struct client_consumer *c,
-       struct unacked *x,
-       holdfast_handler_cb *handler,
-       void *context)
-{
-    struct client_delivery d;
-    unacked_set_move(&c->unacked_set, x, UNACKED_HANDLING);
-    client_unlock(c->connection.client);
-    enum holdfast_verdict verdict =
-        delivery_init(&d, x->json)
-            ? handler(&d.message, context)
-            : holdfast_reject(&d.message, "the body is not valid base64");
-    (void)snprintf(x->reason, sizeof x->reason, "%s", d.reason);
-    delivery_fini(&d);
-    client_lock(c->connection.client);
-    /* Treat an unknown verdict, such as the conventional -1, as a retry. */
-    x->verdict = (unsigned)verdict <= HOLDFAST_KEEP ? verdict : HOLDFAST_RETRY;
-    if (is_copy(c))
-        unacked_set_forget(&c->unacked_set, x);
-    else
-        unacked_set_move(&c->unacked_set, x,
-                         verdict == HOLDFAST_KEEP ? UNACKED_KEPT : UNACKED_SETTLED);
-    c->settled += verdict != HOLDFAST_KEEP;
-    if (++c->handled == c->options.max_messages)
-        stop_handling(c);
-    /* If the handler has called holdfast_stop(), lower the capacity now. Otherwise
-     * acknowledging this message could trigger another delivery. */
-    if (client_is_stopping(c->connection.client))
-        begin_finishing(c);
-    c->busy_ms = now_monotonic_ms();
-    c->connection.is_full = false;
-    connection_wake(&c->connection);
-}
-
-int
-holdfast_consume(struct holdfast *client,
-                 const struct holdfast_consume_options *options,
-                 holdfast_handler_cb *handler,
-                 void *context,
-                 struct holdfast_error *error)
-{
-    static const struct connection_role role = {
-        .name = "subscriber",
-        .tick_cb = tick_cb,
-        .put_login_cb = put_login_cb,
-        .handle_login_cb = handle_login_cb,
-        .feed_cb = feed_cb,
-        .handle_frame_cb = take_cb,
-        .lost_cb = lost_cb,
-        .fail_cb = fail_cb,
-    };
-    struct client_consumer c = {.connection = {.client = client,
-                                               .role = &role,
-                                               .login = &client->subscriber_login,
-                                               .is_needed = true}};
-    if (options != NULL)
-        c.options = *options;
-    if (c.options.capacity == 0)
-        c.options.capacity = 1;
-    if (c.options.retry_delay_secs == 0)
-        c.options.retry_delay_secs = 1;
-    if (handler == NULL)
-        return client_fail(error, HOLDFAST_INVALID, "handler must not be NULL");
-    if (c.options.retry_delay_secs < HOLDFAST_ZERO ||
-        c.options.retry_delay_secs > LIMIT_RETRY_DELAY_SECS)
-        return client_fail(error, HOLDFAST_INVALID,
-                           "retry_delay_secs must be from 1 to %d, or HOLDFAST_ZERO",
-                           LIMIT_RETRY_DELAY_SECS);
-    unacked_set_init(&c.unacked_set);
-    client_lock(client);
-    int code = connection_start(&c.connection, error);
-    while (code == 0 && !c.connection.is_over) { /* The event loop. */
-        struct unacked *x = unacked_set_first(&c.unacked_set, UNACKED_WAITING);
-        if (x != NULL)
-            handle(&c, x, handler, context);
-        else
-            (void)connection_await(&c.connection, CLIENT_NEVER);
-    }
-    client_unlock(client);
-    if (code != 0)
-        return code;
-    connection_join(&c.connection);
-    unacked_set_fini(&c.unacked_set);
-    return c.error.code != 0 ? client_fail(error, c.error.code, "%s", c.error.reason)
-                             : 0;
-}
+const struct connection_role CONSUMER_ROLE = {
+    .name = "subscriber",
+    .handles_stop = true,
+    .tick_cb = tick_cb,
+    .put_login_cb = put_login_cb,
+    .handle_login_cb = handle_login_cb,
+    .feed_cb = feed_cb,
+    .handle_frame_cb = handle_frame_cb,
+    .lost_cb = lost_cb,
+    .fail_cb = fail_cb,
+};

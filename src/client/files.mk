@@ -4,14 +4,16 @@ noinst_LIBRARIES += src/client/libclient.a
 src_client_libclient_a_SOURCES = \
 	src/client/client.c src/client/client.h \
 	src/client/connect.c src/client/connect.h \
-	src/client/consumer.c \
+	src/client/consumer.c src/client/consumer.h \
+	src/client/control.c src/client/control.h \
+	src/client/delivery.c src/client/delivery.h \
 	src/client/dial.c src/client/dial.h \
 	src/client/fields.c src/client/fields.h \
 	src/client/unacked.c src/client/unacked.h \
 	src/client/holdfast.c \
 	src/client/connection.c src/client/connection.h \
-	src/client/logins.c src/client/logins.h \
 	src/client/message.c src/client/message.h \
+	src/client/handlers.c \
 	src/client/handshake.c src/client/handshake.h \
 	src/client/publisher.c src/client/publisher.h \
 	src/client/tls.c src/client/tls.h \
@@ -21,7 +23,7 @@ src_client_libclient_a_SOURCES = \
 # holdfast_* symbols stay global, so internal names cannot collide with the application's names even in a static link.
 noinst_LIBRARIES += src/client/libpic.a
 src_client_libpic_a_SOURCES = $(src_client_libclient_a_SOURCES) src/client/memory.c \
-	src/base/bytes.c src/base/file.c src/base/json_number.c src/base/json_walk.c src/base/json_write.c \
+	src/base/bytes.c src/base/json_number.c src/base/json_walk.c src/base/json_write.c \
 	src/base/now.c src/base/text.c src/base/tree.c
 src_client_libpic_a_CFLAGS = $(AM_CFLAGS) -fPIC -fno-lto -fno-semantic-interposition
 
@@ -61,4 +63,5 @@ install-library: install-includeHEADERS install-libLIBRARIES install-pkgconfigDA
 	$(INSTALL_DATA) $(srcdir)/man/libholdfast.3 "$(DESTDIR)$(mandir)/man3/"
 
 CLEANFILES += $(sharedexec_DATA) $(pkgconfig_DATA)
-EXTRA_DIST += src/client/README.md src/client/holdfast.pc.in
+EXTRA_DIST += src/client/README.md src/client/holdfast.pc.in \
+	src/client/examples/outbox.c src/client/examples/web.c src/client/examples/worker.c

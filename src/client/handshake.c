@@ -165,7 +165,12 @@ read_reply(const struct handshake *o, struct bytes *reason)
     if (memcmp(o->in.data, "HTTP/1.1 101", 12) == 0)
         return ST_OK;
     bool is_unknown = memcmp(o->in.data, "HTTP/1.1 400", 12) == 0;
-    if (is_unknown && o->target.queue[0] != '\0')
+    if (is_unknown && o->target.queue[0] != '\0' && !o->target.has_flags)
+        bytes_printf(reason,
+                     "there is no queue or topic %s: declare it with "
+                     "holdfast_declare_queue() or 'holdfastctl queue declare %s'",
+                     o->target.queue, o->target.queue);
+    else if (is_unknown && o->target.queue[0] != '\0')
         bytes_printf(
             reason,
             "the server has no queue %s (run 'holdfastctl queue list' on a node)",

@@ -1,5 +1,5 @@
-/* libholdfast publishes to and consumes from a Holdfast queue, and handles failovers
- * automatically.
+/* libholdfast is the client library for Holdfast. One client publishes to and consumes
+ * from any number of queues and topics, and handles failovers automatically.
  *
  * libholdfast(3) is the complete reference. A field that is zero or NULL has its
  * default value. Functions that can fail return 0 or an error code, and fill *error
@@ -15,18 +15,22 @@
 extern "C" {
 #endif
 
+#define HOLDFAST_VERSION "0.1.0" /* The release of this header and its library. */
+
 /* --- Errors --- */
 
 /* Codes below 900 come from the server. holdfast-protocol(7) lists all of them. */
 enum holdfast_code {
-    HOLDFAST_WRONG_LOGIN = 107,
+    HOLDFAST_WRONG_LOGIN = 107, /* The access key is unknown, wrong or expired. */
     HOLDFAST_QUEUE_FULL = 210,
     HOLDFAST_QUEUE_MEMORY_FULL = 211,
+    /* A consumer has more slots than the queue's max-subscriber-capacity. */
+    HOLDFAST_TOO_MANY_SLOTS = 300,
     HOLDFAST_NO_SUCH_QUEUE = 600,
     HOLDFAST_TOO_LARGE = 605,
-    /* An address, login file, option or function call is invalid. */
-    HOLDFAST_INVALID = 901,
-    HOLDFAST_CLOSED = 902, /* The client was closed before the operation completed. */
+    HOLDFAST_DENIED = 660,  /* The access key lacks a permission. */
+    HOLDFAST_INVALID = 901, /* An address, option or function call is invalid. */
+    HOLDFAST_CLOSED = 902,  /* The client was closed before the operation completed. */
     HOLDFAST_TIMEOUT = 903,
     HOLDFAST_CERTIFICATE = 904, /* The server's certificate is not trusted. */
     /* The message may or may not have been stored. The server can no longer recognize a
@@ -34,8 +38,10 @@ enum holdfast_code {
     HOLDFAST_UNCERTAIN = 905,
     /* A connection failed. This code is reported to the `listener` callback. */
     HOLDFAST_CONNECTION = 906,
+    /* The message was cancelled, so the consumer can no longer settle it. */
+    HOLDFAST_REVOKED = 907,
     /* A thread, a descriptor or random bytes could not be obtained. */
-    HOLDFAST_SYSTEM = 907,
+    HOLDFAST_SYSTEM = 908,
 };
 
 struct holdfast_error {
@@ -43,76 +49,139 @@ struct holdfast_error {
     char reason[1024]; /* A human-readable description. */
 };
 
-/* --- The client --- */
+/* --- Logging, events and tracing --- */
 
-struct holdfast;
+enum holdfast_level { HOLDFAST_INFO, HOLDFAST_WARNING, HOLDFAST_ERROR };
+
+/* Receives one log line without a line feed. It may run on several threads at once. */
+typedef void
+holdfast_log_cb(enum holdfast_level level, const char *text, void *context);
 
 enum holdfast_event {
-    HOLDFAST_CONNECTED,    /* A connection has logged in. */
+    HOLDFAST_CONNECTED,    /* A publisher or consumer has logged in. */
     HOLDFAST_DISCONNECTED, /* A connection was lost, or an attempt to connect failed. */
     /* A new session starts. The old session's messages are redelivered. */
     HOLDFAST_SESSION_LOST,
 };
 
-/* Reports a connection event on a library thread. `why` is NULL for
- * HOLDFAST_CONNECTED. */
+/* Reports a connection event on a library thread. `queue` is NULL if the connection
+ * does not belong to a named queue. `why` is NULL for HOLDFAST_CONNECTED. */
 typedef void holdfast_listener_cb(enum holdfast_event event,
+                                  const char *queue,
                                   const struct holdfast_error *why,
                                   void *context);
 
-struct holdfast_login {
-    const char *username;
-    const char *password;
+/* The values of the OpenTelemetry attribute messaging.operation.type. */
+enum holdfast_operation { HOLDFAST_SEND, HOLDFAST_PROCESS };
+
+/* Describes the publishing or processing of one message to a tracing library. */
+struct holdfast_span {
+    enum holdfast_operation operation;
+    const char *queue;
+    /* The message id. For a publish, it is NULL until the queue has confirmed it. */
+    const char *message_id;
+    size_t body_size;
+    /* The W3C trace context of the parent span, or NULL. For a publish, begin_span may
+     * replace both strings, and the message then carries the new ones. They must stay
+     * valid until end_span. */
+    const char *traceparent;
+    const char *tracestate;
+    void *data; /* begin_span may store its own span object here. */
 };
 
+/* Starts a span. It runs on the thread that publishes or handles the message. */
+typedef void holdfast_begin_span_cb(struct holdfast_span *span, void *context);
+/* Ends a span, possibly on another thread. `failure` is NULL after a success. */
+typedef void holdfast_end_span_cb(const struct holdfast_span *span,
+                                  const char *failure,
+                                  void *context);
+
+/* --- The client --- */
+
+struct holdfast;
+
 struct holdfast_options {
-    const char *urls; /* One or more wss://HOST[:PORT]/[QUEUE], separated by commas. */
-    /* The path of a file with the output of "holdfastctl queue create". */
-    const char *login;
-    /* publisher and subscriber override the credentials in the file. */
-    struct holdfast_login publisher;
-    struct holdfast_login subscriber;
-    const char *ca; /* A PEM file of trusted CAs. Default: the system store. */
-    /* The queue's host name, if it differs from the host in the URLs. */
+    /* One or more wss://HOST[:PORT], separated by commas. Default: $HOLDFAST_URL. */
+    const char *urls;
+    const char *access_key; /* ID:SECRET. Default: $HOLDFAST_ACCESS_KEY. */
+    /* A PEM file of trusted CAs. Default: $HOLDFAST_CA, or else the system store. */
+    const char *ca;
+    /* The name in the server's certificate, if it differs from the host in the URLs. */
     const char *host;
+    /* The name that operators see for this client. Default: HOSTNAME:PID. */
+    const char *name;
     /* If true, the client uses copy mode, which broadcasts messages without storing
      * them. */
     bool is_copy;
 
-    uint32_t connect_timeout_ms; /* The timeout of holdfast_connect(). Default: 15 s. */
+    /* The timeout for connecting and for each declaration. Default: 15 s. */
+    uint32_t connect_timeout_ms;
     /* Publishing and consuming fail after an outage of this length. Default: never. */
     uint32_t outage_timeout_ms;
     /* The client reconnects if a reply takes longer than this. Default: 30 s. */
     uint32_t answer_timeout_ms;
-    /* The time to finish pending work after a stop or close. Default: 30 s. */
+    /* The time that running handlers get to finish after a stop. Default: 20 s. */
+    uint32_t grace_ms;
+    /* The further time for the confirmation of acks and publishes. Default: 10 s. */
     uint32_t close_timeout_ms;
     /* The ping interval. Three silent intervals end the connection. Default: 2 s. */
     uint32_t heartbeat_ms;
-    /* Publishing blocks at this many unconfirmed messages. Default: 1000. */
+    /* Publishing to a queue blocks at this many unconfirmed messages. Default: 1000. */
     uint32_t max_pending;
 
+    holdfast_log_cb *log; /* Default: the library writes to standard error. */
     holdfast_listener_cb *listener;
-    void *listener_context;
+    holdfast_begin_span_cb *begin_span;
+    holdfast_end_span_cb *end_span;
+    void *context; /* The last argument of the four callbacks above. */
 };
 
-/* Creates a client after verifying that a node has a trusted certificate and knows the
- * queue. The credentials are not checked until the first publish or consume. Free the
- * client with holdfast_close(). */
+/* Creates a client after a node has accepted the access key. options may be NULL. Free
+ * the client with holdfast_close(). */
 int holdfast_connect(const struct holdfast_options *options,
                      struct holdfast **ret_client,
                      struct holdfast_error *error);
-/* Makes holdfast_consume() finish and return. All blocking calls end within
- * close_timeout_ms. Safe to call from a signal handler and from any callback. */
+/* Starts the graceful shutdown of all consumers, and returns immediately. Accepts NULL.
+ * Safe to call from a signal handler and from any callback. */
 void holdfast_stop(struct holdfast *client);
 /* Waits for pending publishes and frees the client, even on failure. All other calls on
- * the client must have returned. Accepts NULL. Returns HOLDFAST_TIMEOUT if some
- * publishes or acks were not confirmed. */
+ * the client must have returned, and all consumers must have been waited for. Accepts
+ * NULL. Returns HOLDFAST_TIMEOUT if some publishes or acks were not confirmed. */
 int holdfast_close(struct holdfast *client, struct holdfast_error *error);
+
+/* --- Declaring --- */
+
+/* Creates a queue unless it exists. settings is NULL or a list such as "max-retries=5
+ * ack-timeout-secs=60". An existing queue is never changed. If its settings differ, the
+ * library logs a warning. */
+int holdfast_declare_queue(struct holdfast *client,
+                           const char *name,
+                           const char *settings,
+                           struct holdfast_error *error);
+/* Creates a topic unless it exists, like holdfast_declare_queue(). */
+int holdfast_declare_topic(struct holdfast *client,
+                           const char *name,
+                           const char *settings,
+                           struct holdfast_error *error);
+
+struct holdfast_subscription {
+    const char *topic;    /* The name of the topic. Required. */
+    const char *kinds;    /* The kinds to receive, separated by commas. Default: all. */
+    const char *prefix;   /* The prefix of the subjects to receive. Default: all. */
+    const char *settings; /* As for holdfast_declare_queue(). */
+};
+
+/* Creates a subscription unless it exists, like holdfast_declare_queue(). Consume from
+ * it by its name, as from a queue. */
+int holdfast_declare_subscription(struct holdfast *client,
+                                  const char *name,
+                                  const struct holdfast_subscription *subscription,
+                                  struct holdfast_error *error);
 
 /* --- Publishing --- */
 
 #define HOLDFAST_ID_SIZE 37 /* Includes the terminating NUL. */
-/* Sets durability or retry_delay_secs to 0. A plain 0 in those fields selects the
+/* Sets durability or delay_secs to 0. A plain 0 in those fields selects the queue's
  * default. */
 #define HOLDFAST_ZERO    (-1)
 
@@ -121,24 +190,32 @@ struct holdfast_attribute {
     const char *value;
 };
 
+/* A message to publish. Set one of text, json and body. */
 struct holdfast_publication {
-    const char *text; /* The body as a string. Alternatively, set body and size. */
-    const void *body;
+    const char *text; /* The body as a string. */
+    /* The body as a string of JSON, which the library does not validate. The message
+     * gets the attribute "content-type" with the value "application/json". */
+    const char *json;
+    const void *body; /* The body as `size` bytes. */
     size_t size;
     bool is_binary; /* If false, the body must be UTF-8. */
 
-    const char *key;
-    /* HOLDFAST_ZERO (in memory), 1 (replicated, the default) or 2 (fsynced). */
+    const char *key; /* The message key: 1 to 128 bytes without control characters. */
+    /* HOLDFAST_ZERO (in memory), 1 (replicated) or 2 (fsynced). Default: the queue's
+     * default-durability. */
     int durability;
-    uint32_t delay_secs;
+    /* HOLDFAST_ZERO, or a delay of up to 365 days. Default: the queue's delay-secs. */
+    int delay_secs;
     uint32_t ttl_secs;
     uint32_t priority; /* 1 (highest) to 16 (lowest). Default: 8. */
     /* An optional deduplication id. The library's own retries do not need one. */
     const char *dedupid;
-    /* kind and topic (the subject) are labels that subscriptions can filter on. */
+    /* kind and subject are labels that a topic's subscriptions can filter on. */
     const char *kind;
-    const char *topic;
-    const char *traceparent; /* A W3C Trace Context header, sent as an attribute. */
+    const char *subject;
+    /* The W3C trace context, which is sent in attributes of the same names. */
+    const char *traceparent;
+    const char *tracestate;
     const struct holdfast_attribute *attributes;
     size_t attribute_count;
 
@@ -151,22 +228,39 @@ struct holdfast_publish_result {
     uint32_t subscribers;
 };
 
+/* The outcome of one message of holdfast_publish_many(). */
+struct holdfast_outcome {
+    struct holdfast_publish_result result; /* Valid if error.code is 0. */
+    struct holdfast_error error;
+};
+
 /* Reports the outcome of a publish on a library thread. Exactly one of result and error
  * is NULL. */
 typedef void holdfast_confirm_cb(const struct holdfast_publish_result *result,
                                  const struct holdfast_error *error,
                                  void *context);
 
-/* Publishes a message and waits until the queue has confirmed it. ret_result may be
- * NULL. */
+/* Publishes a message to a queue or topic, and waits for the confirmation. ret_result
+ * may be NULL. */
 int holdfast_publish(struct holdfast *client,
+                     const char *queue,
                      const struct holdfast_publication *message,
                      struct holdfast_publish_result *ret_result,
                      struct holdfast_error *error);
+/* Publishes `count` messages in order without waiting between them, and then waits for
+ * all outcomes. A failed message does not stop the later ones. ret_outcomes is NULL or
+ * has `count` elements. Returns the error of the first message that failed. */
+int holdfast_publish_many(struct holdfast *client,
+                          const char *queue,
+                          const struct holdfast_publication *messages,
+                          size_t count,
+                          struct holdfast_outcome *ret_outcomes,
+                          struct holdfast_error *error);
 /* Queues a message for publishing, and blocks only while too many publishes are
  * pending. If it returns 0, confirm is called exactly once. Otherwise confirm is not
  * called. */
 int holdfast_publish_async(struct holdfast *client,
+                           const char *queue,
                            const struct holdfast_publication *message,
                            holdfast_confirm_cb *confirm,
                            void *context,
@@ -175,72 +269,150 @@ int holdfast_publish_async(struct holdfast *client,
  * callback. */
 int holdfast_flush(struct holdfast *client, struct holdfast_error *error);
 
-/* --- Consuming --- */
+/* --- Handling messages --- */
 
-/* A delivered message. The library owns it, and it is valid until the handler returns.
- * Absent fields are NULL or 0. */
+/* A delivered message. The library owns it. It is valid until the handler returns,
+ * unless the handler returns HOLDFAST_KEEP. Absent fields are NULL or 0. */
 struct holdfast_message {
+    const char *queue;
     const char *id;
     const char *body; /* Followed by a NUL that size does not include. */
     size_t size;
     bool is_binary;
+    bool is_json;        /* True if the content type is application/json. */
     uint32_t deliveries; /* 1 for the first delivery. */
     /* The time at which the queue received the message, in seconds since 1970. */
     uint64_t received_at_secs;
     const char *key;
     const char *traceparent;
+    const char *tracestate;
+    void *span_data; /* The value that begin_span stored in the span's `data`. */
     const struct holdfast_attribute *attributes;
     size_t attribute_count;
 
     /* The five fields from kind to is_replayed are set only for topic messages. */
     const char *kind;
-    const char *topic;
+    const char *subject;
     uint64_t sequence_number;
     uint64_t accepted_at_ms;
     bool is_replayed;
 
-    const char *json; /* The complete frame as the server sent it. */
+    const char *frame; /* The complete JSON frame as the server sent it. */
 };
 
 enum holdfast_verdict {
     HOLDFAST_ACK,    /* The message was processed, and the queue deletes it. */
-    HOLDFAST_RETRY,  /* The message is requeued and delivered again later. */
+    HOLDFAST_RETRY,  /* The message is delivered again after the queue's backoff. */
     HOLDFAST_REJECT, /* The message becomes a dead letter. */
-    /* The message stays in flight and uses capacity until holdfast_consume() ends. */
+    /* The application calls holdfast_settle() later. Until then, the message stays
+     * valid and in flight, and occupies one of the consumer's slots. */
     HOLDFAST_KEEP,
 };
 
+/* Processes one message and returns its verdict. */
 typedef enum holdfast_verdict holdfast_handler_cb(struct holdfast_message *message,
                                                   void *context);
+/* Processes one or more messages. The verdict applies to all messages that the handler
+ * has not passed to holdfast_settle(). A reason or delay that was stored in one of
+ * those messages also applies to the ones that have none. */
+typedef enum holdfast_verdict holdfast_batch_handler_cb(
+    struct holdfast_message *const *messages, size_t count, void *context);
 
-/* Stores a reason for the message history and returns HOLDFAST_RETRY, which the handler
- * should return. */
+/* Returns the value of a message's attribute, or NULL if it has none of that name. */
+const char *holdfast_get_attribute(const struct holdfast_message *message,
+                                   const char *name);
+
+/* Stores a reason for the log and the message history, and returns HOLDFAST_RETRY.
+ * Return the result from the handler, or pass it to holdfast_settle(). */
 enum holdfast_verdict holdfast_retry(struct holdfast_message *message,
                                      const char *reason);
-
-/* Stores a reason for the message history and returns HOLDFAST_REJECT, which the
- * handler should return. */
+/* Works like holdfast_retry(), but replaces the queue's backoff with a delay of up to
+ * 365 days. */
+enum holdfast_verdict holdfast_retry_after(struct holdfast_message *message,
+                                           uint32_t delay_secs,
+                                           const char *reason);
+/* Stores a reason like holdfast_retry(), and returns HOLDFAST_REJECT. */
 enum holdfast_verdict holdfast_reject(struct holdfast_message *message,
                                       const char *reason);
+/* Settles a message from any thread, without waiting for the server's confirmation. If
+ * the handler has already returned HOLDFAST_KEEP, this call also frees the message.
+ * Returns 0, HOLDFAST_REVOKED if the verdict came too late, or HOLDFAST_INVALID if
+ * the verdict is HOLDFAST_KEEP or the message was already settled. */
+int holdfast_settle(struct holdfast_message *message, enum holdfast_verdict verdict);
 
-struct holdfast_consume_options {
-    uint32_t capacity; /* The maximum number of in-flight messages. Default: 1. */
-    /* The delay before a message is redelivered after its first HOLDFAST_RETRY. It
-     * doubles with each delivery, up to 300 s. Default: 1. */
-    int retry_delay_secs;
-    uint64_t max_messages; /* Return after this many messages. Default: no limit. */
-    /* Return if no message arrives for this long. Default: never. */
-    uint32_t idle_timeout_ms;
+/* The reason why a handler should stop. The verdict for a cancelled message is ignored. */
+enum holdfast_cancellation {
+    HOLDFAST_NOT_CANCELLED,
+    /* The consumer's timeout_ms has expired. The message is retried. */
+    HOLDFAST_CANCEL_TIMEOUT,
+    /* An operator has removed the message, or the queue's ack-timeout-secs expired. */
+    HOLDFAST_CANCEL_REVOKED,
+    /* The consumer has lost its session. The message is redelivered. */
+    HOLDFAST_CANCEL_SESSION_LOST,
+    /* The grace period of a shutdown has ended. The message is requeued. */
+    HOLDFAST_CANCEL_SHUTDOWN,
 };
 
-/* Calls handler on the calling thread for one message at a time. Returns after
- * holdfast_stop(), when a limit in options is reached, or on an error. options may be
- * NULL. Each call has its own consumer session. */
+/* Returns the reason why the message was cancelled, or HOLDFAST_NOT_CANCELLED, which is
+ * 0. It takes no lock, so a handler may call it in a tight loop. */
+enum holdfast_cancellation holdfast_cancelled(const struct holdfast_message *message);
+/* Sleeps for duration_ms or until the message is cancelled, and then returns the value
+ * of holdfast_cancelled(). */
+enum holdfast_cancellation holdfast_sleep(const struct holdfast_message *message,
+                                          uint32_t duration_ms);
+
+/* --- Consuming --- */
+
+struct holdfast_consumer;
+
+/* Set either handler or batch_handler. The consumer has concurrency * batch_size +
+ * prefetch slots for messages, and that number must not exceed 1024. */
+struct holdfast_consume_options {
+    holdfast_handler_cb *handler;
+    holdfast_batch_handler_cb *batch_handler;
+    void *context; /* The last argument of the handler. */
+
+    uint32_t concurrency; /* The number of threads that run handlers. Default: 1. */
+    /* The number of messages that may wait for a free handler. Default: 0. */
+    uint32_t prefetch;
+    /* A message is cancelled and retried if it is not settled within this time after
+     * its handler has started. Default: never. */
+    uint32_t timeout_ms;
+    /* The largest number of messages for one call of batch_handler. Default: 10. */
+    uint32_t batch_size;
+    /* The longest time that a message waits for a full batch. Default: 1 s. */
+    uint32_t batch_wait_ms;
+
+    uint64_t max_messages; /* Finish after this many messages. Default: no limit. */
+    /* Finish if the consumer has been idle for this long. Default: never. */
+    uint32_t idle_timeout_ms;
+    /* If true, the consumer does not wait for kept messages when it finishes, but
+     * requeues them immediately. */
+    bool requeues_kept;
+};
+
+/* Consumes from a queue or subscription, and uses the calling thread as one of the
+ * handler threads. Returns after holdfast_stop(), when a limit in options is reached,
+ * or on an error. All handlers have returned by then. */
 int holdfast_consume(struct holdfast *client,
+                     const char *queue,
                      const struct holdfast_consume_options *options,
-                     holdfast_handler_cb *handler,
-                     void *context,
                      struct holdfast_error *error);
+/* Starts a consumer in the background. Waits for the first attempt to log in, so that
+ * it can report an unknown queue or a missing permission. On success, the caller must
+ * later call holdfast_consumer_wait(). */
+int holdfast_consumer_start(struct holdfast *client,
+                            const char *queue,
+                            const struct holdfast_consume_options *options,
+                            struct holdfast_consumer **ret_consumer,
+                            struct holdfast_error *error);
+/* Starts the graceful shutdown of one consumer, and returns immediately. A handler may
+ * call this function, but a signal handler must use holdfast_stop(). */
+void holdfast_consumer_stop(struct holdfast_consumer *consumer);
+/* Waits until the consumer has ended and its handlers have returned, and frees it.
+ * Returns the error that ended the consumer, or 0. Do not call it from a callback. */
+int holdfast_consumer_wait(struct holdfast_consumer *consumer,
+                           struct holdfast_error *error);
 
 #ifdef __cplusplus
 }

@@ -24,7 +24,6 @@
 #define PENDING_MAX_BYTES (64u << 20)
 /* One feed_cb() call stops sending publishes after this many bytes. */
 #define FEED_BYTES        (64u << 10)
-#define FITS_BYTES        1024 /* The lowest value of max-ws-msg-len. */
 
 struct publish {
     struct list_node node;
@@ -35,18 +34,27 @@ struct publish {
     /* NULL if the publish timed out in `sent` and only waits for its reply. */
     holdfast_confirm_cb *confirm_cb;
     void *context;
+    struct holdfast_span span;
 };
 
-/* The result for a caller that blocks. */
-struct outcome {
+/* A caller that waits for the outcomes of its requests. */
+struct waiter {
     struct holdfast *client;
-    bool is_known;
-    int code;
-    struct holdfast_publish_result *result;
-    struct holdfast_error *error;
+    size_t pending; /* The number of outcomes that are not known yet. */
+    /* The error of the failed request that has the lowest index. */
+    struct holdfast_error error;
+    size_t error_index;
+};
+
+/* One request of a waiter. */
+struct awaited {
+    struct waiter *waiter;
+    size_t index;
+    struct holdfast_outcome *outcome; /* NULL if the caller does not need it. */
 };
 
 struct publisher {
+    struct list_node node; /* In client->publishers. */
     struct connection connection;
     struct list unsent;
     struct list sent;
@@ -55,8 +63,7 @@ struct publisher {
     size_t size_bytes;
     size_t unreported;     /* The publishes whose callbacks have not returned yet. */
     uint64_t deadline_ms;  /* A lower bound on the deadlines of all publishes. */
-    struct outcome *login; /* The caller that waits in publisher_log_in(), or NULL. */
-    size_t fits_bytes; /* The largest request size that the queue is known to accept. */
+    struct awaited *login; /* The request of publisher_log_in(), or NULL. */
     char producer_id[HOLDFAST_ID_SIZE]; /* Empty before the first login. */
     uint64_t last_seq;
     /* The highest sequence number that has received its final reply. The client never
@@ -84,12 +91,34 @@ publish_free(struct publish *x)
     mem_free(x);
 }
 
+/* Stores the outcome of a request. Requires the lock. */
 static void
-set_outcome(struct outcome *o, const struct holdfast_error *error)
+set_outcome(const struct awaited *a,
+            const struct holdfast_publish_result *result,
+            const struct holdfast_error *error)
 {
-    o->is_known = true;
-    if (error != NULL)
-        o->code = client_fail(o->error, error->code, "%s", error->reason);
+    struct waiter *w = a->waiter;
+    w->pending--;
+    if (a->outcome != NULL)
+        *a->outcome = error != NULL ? (struct holdfast_outcome){.error = *error}
+                                    : (struct holdfast_outcome){.result = *result};
+    if (error != NULL && (w->error.code == 0 || a->index < w->error_index)) {
+        w->error = *error;
+        w->error_index = a->index;
+    }
+}
+
+/* Ends the span of a publish. Call it without the lock. */
+static void
+end_span(const struct holdfast *client,
+         struct publish *x,
+         const struct holdfast_publish_result *result,
+         const struct holdfast_error *error)
+{
+    const struct holdfast_options *o = &client->options;
+    x->span.message_id = result != NULL && result->id[0] != '\0' ? result->id : NULL;
+    if (o->end_span != NULL)
+        o->end_span(&x->span, error != NULL ? error->reason : NULL, o->context);
 }
 
 /* --- On the connection's thread --- */
@@ -103,6 +132,7 @@ report(struct publisher *p,
     if (x->confirm_cb == NULL)
         return;
     client_unlock(p->connection.client);
+    end_span(p->connection.client, x, result, error);
     x->confirm_cb(result, error, x->context);
     client_lock(p->connection.client);
     x->confirm_cb = NULL;
@@ -142,7 +172,7 @@ report_login(struct publisher *p, const struct holdfast_error *error)
 {
     if (p->login == NULL)
         return;
-    set_outcome(p->login, error);
+    set_outcome(p->login, NULL, error);
     p->login = NULL;
     connection_announce(&p->connection);
 }
@@ -206,22 +236,11 @@ handle_login_cb(struct connection *l, const struct fields *reply)
     }
 }
 
-/* Returns true if the last publish that was sent has no reply yet and is larger than
- * any that the queue has accepted. Nothing is sent after such a publish. If the server
- * then closes the connection, that size is known to be too large. A series of oversized
- * messages therefore does not need one reconnection each. */
-static bool
-is_trying_size(const struct publisher *p)
-{
-    return !list_is_empty(&p->sent) &&
-           publish_of(p->sent.head.prev)->request.size > p->fits_bytes;
-}
-
 static void
 feed_cb(struct connection *l)
 {
     struct publisher *p = publisher_of(l);
-    for (size_t fed_bytes = 0; !list_is_empty(&p->unsent) && !is_trying_size(p);) {
+    for (size_t fed_bytes = 0; !list_is_empty(&p->unsent);) {
         struct publish *x = publish_of(list_first(&p->unsent));
         if (p->sent_count == LIMIT_PRODUCER_WINDOW)
             return;
@@ -241,7 +260,7 @@ feed_cb(struct connection *l)
 /* Handles a reply. A rejected publish is never retried, because later publishes have
  * already overtaken it. */
 static bool
-take_cb(struct connection *l, const struct fields *frame)
+handle_frame_cb(struct connection *l, const struct fields *frame)
 {
     struct publisher *p = publisher_of(l);
     struct holdfast_error error;
@@ -262,7 +281,6 @@ take_cb(struct connection *l, const struct fields *frame)
         report(p, x, &result, NULL);
     else
         return false;
-    p->fits_bytes = MAX(p->fits_bytes, x->request.size);
     p->replied_seq = MAX(p->replied_seq, x->seq);
     p->sent_count--;
     forget(p, x);
@@ -273,7 +291,8 @@ static void
 refuse_from_size(struct publisher *p, struct list *list, size_t size_bytes)
 {
     struct holdfast_error error;
-    (void)message_fail_too_large(&error);
+    (void)client_fail(&error, HOLDFAST_TOO_LARGE, "%s",
+                      wsclient_close_text(WSCLIENT_TOO_LONG));
     LIST_FOREACH_SAFE (node, list) {
         if (publish_of(node)->request.size < size_bytes)
             continue;
@@ -282,21 +301,18 @@ refuse_from_size(struct publisher *p, struct list *list, size_t size_bytes)
     }
 }
 
-/* Handles a close for an oversized message. Fails all pending publishes that are at
- * least as large as the largest unconfirmed publish that was sent. The server does not
- * identify the oversized publish or reply to the earlier ones, but the largest must
- * have exceeded the queue's size limit. */
+/* Handles a close for an oversized frame, which is how copy mode enforces its size
+ * limit. Fails all pending publishes that are at least as large as the largest
+ * unconfirmed publish that was sent. The server does not identify the oversized publish
+ * or reply to the earlier ones, but the largest must have exceeded the limit. */
 static void
 refuse_longest(struct publisher *p)
 {
-    size_t longest = FITS_BYTES + 1;
+    size_t longest = 0;
     LIST_FOREACH (node, &p->sent)
         longest = MAX(longest, publish_of(node)->request.size);
     refuse_from_size(p, &p->sent, longest);
     refuse_from_size(p, &p->unsent, longest);
-    /* The queue accepted this size before, so its size limit has been lowered. */
-    if (p->fits_bytes >= longest)
-        p->fits_bytes = FITS_BYTES;
 }
 
 static void
@@ -340,8 +356,24 @@ fail_cb(struct connection *l, const struct holdfast_error *reason)
 
 /* --- On the application's threads --- */
 
+static struct publisher *
+publisher_of_node(struct list_node *node)
+{
+    return CONTAINER_OF(node, struct publisher, node);
+}
+
+static bool
+is_same_queue(const char *a, const char *b)
+{
+    return a != NULL && b != NULL ? strcmp(a, b) == 0 : a == b;
+}
+
+/* Finds the publisher for a queue, or starts one. Requires the lock. */
 static int
-start(struct holdfast *client, struct holdfast_error *error)
+find_or_start(struct holdfast *client,
+              const char *queue,
+              struct publisher **ret_publisher,
+              struct holdfast_error *error)
 {
     static const struct connection_role role = {
         .name = "publisher",
@@ -349,39 +381,58 @@ start(struct holdfast *client, struct holdfast_error *error)
         .put_login_cb = put_login_cb,
         .handle_login_cb = handle_login_cb,
         .feed_cb = feed_cb,
-        .handle_frame_cb = take_cb,
+        .handle_frame_cb = handle_frame_cb,
         .lost_cb = lost_cb,
         .fail_cb = fail_cb,
     };
-    if (client->publisher != NULL)
-        return 0;
+    LIST_FOREACH (node, &client->publishers) {
+        *ret_publisher = publisher_of_node(node);
+        if (is_same_queue((*ret_publisher)->connection.queue, queue))
+            return 0;
+    }
     struct publisher *p = mem_calloc(1, sizeof *p);
-    p->connection = (struct connection){
-        .client = client, .role = &role, .login = &client->publisher_login};
-    p->fits_bytes = FITS_BYTES;
+    p->connection = (struct connection){.client = client, .role = &role};
     list_init(&p->unsent);
     list_init(&p->sent);
-    int code = connection_start(&p->connection, error);
-    if (code == 0)
-        client->publisher = p;
-    else
+    int code = connection_start(&p->connection, queue, error);
+    if (code != 0) {
         mem_free(p);
+        return code;
+    }
+    list_push_back(&client->publishers, &p->node);
+    *ret_publisher = p;
+    return 0;
+}
+
+static int
+get_publisher(struct holdfast *client,
+              const char *queue,
+              struct publisher **ret_publisher,
+              struct holdfast_error *error)
+{
+    client_lock(client);
+    int code = find_or_start(client, queue, ret_publisher, error);
+    client_unlock(client);
     return code;
 }
 
-/* Returns true on the connection's thread, which would deadlock if it waited for a
- * publish. */
+/* Returns true on the thread of any publisher, which could deadlock if it waited for a
+ * publish. Requires the lock. */
 static bool
-is_in_callback(const struct publisher *p)
+is_in_callback(struct holdfast *client)
 {
-    return p != NULL && pthread_equal(p->connection.thread, pthread_self()) != 0;
+    LIST_FOREACH (node, &client->publishers)
+        if (pthread_equal(publisher_of_node(node)->connection.thread, pthread_self()) !=
+            0)
+            return true;
+    return false;
 }
 
 static int
 check_may_wait(struct holdfast *client, struct holdfast_error *error)
 {
     client_lock(client);
-    bool is_refused = is_in_callback(client->publisher);
+    bool is_refused = is_in_callback(client);
     client_unlock(client);
     return is_refused ? client_fail(error, HOLDFAST_INVALID,
                                     "a callback cannot wait for a publish")
@@ -401,7 +452,8 @@ append(struct publisher *p,
        bool is_durable,
        struct holdfast_error *error)
 {
-    while (!has_capacity(p) && !p->connection.is_over && !is_in_callback(p))
+    while (!has_capacity(p) && !p->connection.is_over &&
+           !is_in_callback(p->connection.client))
         if (!connection_await(&p->connection, x->deadline_ms))
             return client_fail(error, HOLDFAST_TIMEOUT,
                                "not sent in time: too many publishes are pending");
@@ -420,31 +472,75 @@ append(struct publisher *p,
     return 0;
 }
 
-int
-holdfast_publish_async(struct holdfast *client,
-                       const struct holdfast_publication *message,
-                       holdfast_confirm_cb *confirm,
-                       void *context,
-                       struct holdfast_error *error)
+/* Begins the span of a publish, and encodes the message with the span's context. */
+static int
+encode(const struct publisher *p,
+       const struct holdfast_publication *message,
+       struct publish *x,
+       struct holdfast_error *error)
 {
-    if (confirm == NULL)
-        return client_fail(error, HOLDFAST_INVALID, "confirm must not be NULL");
+    const struct holdfast_options *o = &p->connection.client->options;
+    struct holdfast_publication m = *message;
+    x->span = (struct holdfast_span){.operation = HOLDFAST_SEND,
+                                     .queue = p->connection.queue,
+                                     .body_size = message_body(&m).size,
+                                     .traceparent = m.traceparent,
+                                     .tracestate = m.tracestate};
+    if (o->begin_span != NULL)
+        o->begin_span(&x->span, o->context);
+    m.traceparent = x->span.traceparent;
+    m.tracestate = x->span.tracestate;
+    /* The caller's strings may no longer exist when the span ends. */
+    if (x->span.traceparent == message->traceparent)
+        x->span.traceparent = NULL;
+    if (x->span.tracestate == message->tracestate)
+        x->span.tracestate = NULL;
+    return message_make_request(&m, &x->request, error);
+}
+
+/* Implements holdfast_publish_async() for a known publisher. error must not be NULL. */
+static int
+submit(struct publisher *p,
+       const struct holdfast_publication *message,
+       holdfast_confirm_cb *confirm,
+       void *context,
+       struct holdfast_error *error)
+{
+    struct holdfast *client = p->connection.client;
     struct publish *x = mem_calloc(1, sizeof *x);
     x->confirm_cb = confirm;
     x->context = context;
     x->deadline_ms = message->timeout_ms != 0 ? now_monotonic_ms() + message->timeout_ms
                                               : CLIENT_NEVER;
     bool is_durable = !client->options.is_copy && message->durability != HOLDFAST_ZERO;
-    int code = message_make_request(message, &x->request, error);
+    int code = encode(p, message, x, error);
     client_lock(client);
     if (code == 0)
-        code = start(client, error);
-    if (code == 0)
-        code = append(client->publisher, x, is_durable, error);
+        code = append(p, x, is_durable, error);
     client_unlock(client);
-    if (code != 0)
+    if (code != 0) {
+        end_span(client, x, NULL, error);
         publish_free(x);
+    }
     return code;
+}
+
+int
+holdfast_publish_async(struct holdfast *client,
+                       const char *queue,
+                       const struct holdfast_publication *message,
+                       holdfast_confirm_cb *confirm,
+                       void *context,
+                       struct holdfast_error *error)
+{
+    struct holdfast_error ignored;
+    struct publisher *p = NULL;
+    if (confirm == NULL)
+        return client_fail(error, HOLDFAST_INVALID, "confirm must not be NULL");
+    int code = get_publisher(client, queue, &p, error);
+    return code == 0
+               ? submit(p, message, confirm, context, error != NULL ? error : &ignored)
+               : code;
 }
 
 static void
@@ -452,72 +548,135 @@ outcome_cb(const struct holdfast_publish_result *result,
            const struct holdfast_error *error,
            void *context)
 {
-    struct outcome *o = context;
-    client_lock(o->client);
-    if (result != NULL && o->result != NULL)
-        *o->result = *result;
-    set_outcome(o, error);
-    client_unlock(o->client);
+    const struct awaited *a = context;
+    struct holdfast *client = a->waiter->client;
+    client_lock(client);
+    set_outcome(a, result, error);
+    client_unlock(client);
 }
 
+/* Waits for all outcomes, and returns the first error. p may be NULL if none is
+ * pending. */
 static int
-await_outcome(const struct outcome *o)
+await_outcomes(struct publisher *p,
+               const struct waiter *w,
+               struct holdfast_error *error)
 {
-    client_lock(o->client);
-    while (!o->is_known)
-        (void)connection_await(&o->client->publisher->connection, CLIENT_NEVER);
-    client_unlock(o->client);
-    return o->code;
+    client_lock(w->client);
+    while (w->pending > 0)
+        (void)connection_await(&p->connection, CLIENT_NEVER);
+    client_unlock(w->client);
+    return w->error.code != 0 ? client_fail(error, w->error.code, "%s", w->error.reason)
+                              : 0;
+}
+
+int
+holdfast_publish_many(struct holdfast *client,
+                      const char *queue,
+                      const struct holdfast_publication *messages,
+                      size_t count,
+                      struct holdfast_outcome *ret_outcomes,
+                      struct holdfast_error *error)
+{
+    struct waiter w = {.client = client, .pending = count};
+    struct awaited *requests = mem_calloc(count, sizeof *requests);
+    struct publisher *p = NULL;
+    struct holdfast_error failure;
+    bool is_usable = check_may_wait(client, &failure) == 0 &&
+                     get_publisher(client, queue, &p, &failure) == 0;
+    for (size_t i = 0; i < count; i++) {
+        requests[i] =
+            (struct awaited){&w, i, ret_outcomes != NULL ? &ret_outcomes[i] : NULL};
+        if (!is_usable ||
+            submit(p, &messages[i], outcome_cb, &requests[i], &failure) != 0)
+            outcome_cb(NULL, &failure, &requests[i]);
+    }
+    int code = await_outcomes(p, &w, error);
+    mem_free(requests);
+    return code;
 }
 
 int
 holdfast_publish(struct holdfast *client,
+                 const char *queue,
                  const struct holdfast_publication *message,
                  struct holdfast_publish_result *ret_result,
                  struct holdfast_error *error)
 {
-    struct outcome o = {.client = client, .result = ret_result, .error = error};
-    int code = check_may_wait(client, error);
-    if (code == 0)
-        code = holdfast_publish_async(client, message, outcome_cb, &o, error);
-    return code == 0 ? await_outcome(&o) : code;
+    struct holdfast_outcome outcome;
+    int code = holdfast_publish_many(client, queue, message, 1, &outcome, error);
+    if (code == 0 && ret_result != NULL)
+        *ret_result = outcome.result;
+    return code;
+}
+
+/* Returns a publisher that has pending publishes, or NULL. Requires the lock. */
+static struct publisher *
+find_busy(struct holdfast *client)
+{
+    LIST_FOREACH (node, &client->publishers)
+        if (publisher_of_node(node)->unreported > 0)
+            return publisher_of_node(node);
+    return NULL;
 }
 
 int
 holdfast_flush(struct holdfast *client, struct holdfast_error *error)
 {
+    struct publisher *p;
     int code = check_may_wait(client, error);
     client_lock(client);
-    while (code == 0 && client->publisher != NULL && client->publisher->unreported > 0)
-        (void)connection_await(&client->publisher->connection, CLIENT_NEVER);
+    while (code == 0 && (p = find_busy(client)) != NULL)
+        (void)connection_await(&p->connection, CLIENT_NEVER);
     client_unlock(client);
     return code;
 }
 
 int
-publisher_log_in(struct holdfast *client, struct holdfast_error *error)
+publisher_log_in(struct holdfast *client,
+                 const char *queue,
+                 struct holdfast_error *error)
 {
-    struct outcome o = {.client = client, .error = error};
+    struct waiter w = {.client = client, .pending = 1};
+    struct awaited login = {.waiter = &w};
+    struct publisher *p = NULL;
     client_lock(client);
-    int code = start(client, error);
+    int code = find_or_start(client, queue, &p, error);
     if (code == 0)
-        client->publisher->login = &o;
+        p->login = &login;
     client_unlock(client);
-    return code == 0 ? await_outcome(&o) : code;
+    return code == 0 ? await_outcomes(p, &w, error) : code;
 }
 
 void
-publisher_close(struct publisher *p)
+publisher_close_all(struct holdfast *client)
 {
-    if (p == NULL)
-        return;
-    client_lock(p->connection.client);
-    p->is_closing = true;
-    connection_wake(&p->connection);
-    client_unlock(p->connection.client);
-    connection_join(&p->connection);
-    /* These publishes timed out and received no reply. */
-    LIST_FOREACH_SAFE (node, &p->sent)
-        publish_free(publish_of(node));
-    mem_free(p);
+    /* All consumers have ended, so the rest of their grace period is not needed. */
+    uint64_t deadline_ms = now_monotonic_ms() + client->options.close_timeout_ms;
+    client_lock(client);
+    if (deadline_ms < client->close_by_ms)
+        client->close_by_ms = deadline_ms;
+    LIST_FOREACH (node, &client->publishers)
+        connection_wake(&publisher_of_node(node)->connection);
+    client_unlock(client);
+    /* A callback can publish to any queue, so all publishers must be idle before the
+     * first one ends. The client's close_by_ms limits this wait. */
+    (void)holdfast_flush(client, NULL);
+    for (;;) { /* Bounded by the number of publishers. */
+        client_lock(client);
+        struct list_node *first = list_pop_front(&client->publishers);
+        struct publisher *p = first != NULL ? publisher_of_node(first) : NULL;
+        if (p != NULL) {
+            p->is_closing = true;
+            connection_wake(&p->connection);
+        }
+        client_unlock(client);
+        if (p == NULL)
+            return;
+        connection_join(&p->connection);
+        /* These publishes timed out and received no reply. */
+        LIST_FOREACH_SAFE (node, &p->sent)
+            publish_free(publish_of(node));
+        mem_free(p);
+    }
 }

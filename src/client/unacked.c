@@ -20,22 +20,32 @@ compare_cb(const struct tree_node *a, const struct tree_node *b)
     return compare_id_cb(CONTAINER_OF(a, struct unacked, by_id)->id, b);
 }
 
-static struct unacked *
-find(const struct unacked_set *h, const char *id)
+struct unacked *
+unacked_set_find(const struct unacked_set *h, const char *id)
 {
     struct tree_node *node = tree_find(&h->by_id, id, compare_id_cb);
     return node != NULL ? CONTAINER_OF(node, struct unacked, by_id) : NULL;
 }
 
 static struct unacked *
-unacked_new(const struct fields *frame)
+unacked_new(const struct fields *frame, uint64_t now_ms)
 {
-    struct unacked *x = mem_calloc(1, sizeof *x + frame->text.size + 1);
+    struct unacked *x = mem_calloc(1, sizeof *x);
     uint64_t deliveries = fields_number(frame, "deliveries");
-    x->json = memcpy(x + 1, frame->text.data, frame->text.size);
+    x->frame =
+        memcpy(mem_calloc(1, frame->text.size + 1), frame->text.data, frame->text.size);
+    x->arrived_ms = now_ms;
     x->deliveries = deliveries != 0 ? deliveries : 1;
     (void)fields_copy(frame, "id", x->id, sizeof x->id);
     return x;
+}
+
+static void
+unacked_free(struct unacked *x)
+{
+    if (x != NULL)
+        mem_free(x->frame);
+    mem_free(x);
 }
 
 static void
@@ -51,7 +61,7 @@ leave(struct unacked_set *h, struct unacked *x)
 {
     list_remove(&x->in_state);
     h->count[x->state]--;
-    mem_free(x->again);
+    unacked_free(x->again);
     x->again = NULL;
 }
 
@@ -86,6 +96,13 @@ unacked_set_first(const struct unacked_set *h, enum unacked_state state)
     return node != NULL ? CONTAINER_OF(node, struct unacked, in_state) : NULL;
 }
 
+struct unacked *
+unacked_set_last(const struct unacked_set *h, enum unacked_state state)
+{
+    assert(h->count[state] > 0);
+    return CONTAINER_OF(h->in[state].head.prev, struct unacked, in_state);
+}
+
 void
 unacked_set_move(struct unacked_set *h, struct unacked *x, enum unacked_state state)
 {
@@ -99,7 +116,7 @@ unacked_set_forget(struct unacked_set *h, struct unacked *x)
     leave(h, x);
     if (tree_is_linked(&x->by_id))
         tree_remove(&h->by_id, &x->by_id);
-    mem_free(x);
+    unacked_free(x);
 }
 
 void
@@ -109,41 +126,36 @@ unacked_set_forget_all(struct unacked_set *h, enum unacked_state state)
         unacked_set_forget(h, CONTAINER_OF(node, struct unacked, in_state));
 }
 
-void
-unacked_set_withdraw(struct unacked_set *h, const char *id)
-{
-    struct unacked *x = find(h, id);
-    if (x != NULL && (x->state == UNACKED_WAITING || x->state == UNACKED_KEPT))
-        unacked_set_forget(h, x);
-}
-
-/* Returns true if x is a later delivery of the message `known`, and the handler
- * returned HOLDFAST_RETRY for `known`. */
+/* Returns true if x is a new delivery of the message `known`, which the consumer has
+ * returned to the queue. Returning a message as unseen does not increase its count. */
 static bool
 is_next_attempt(const struct unacked *known, const struct unacked *x)
 {
-    return known->verdict == HOLDFAST_RETRY && x->deliveries > known->deliveries;
+    if (known->verdict == VERDICT_UNSEEN)
+        return true;
+    return (known->verdict == VERDICT_RETRY || known->verdict == VERDICT_REQUEUE) &&
+           x->deliveries > known->deliveries;
 }
 
 void
-unacked_set_add(struct unacked_set *h, const struct fields *frame)
+unacked_set_add(struct unacked_set *h, const struct fields *frame, uint64_t now_ms)
 {
-    struct unacked *x = unacked_new(frame);
-    struct unacked *known = find(h, x->id);
+    struct unacked *x = unacked_new(frame, now_ms);
+    struct unacked *known = unacked_set_find(h, x->id);
     if (known == NULL) {
         insert(h, x);
     } else if (known->state == UNACKED_SETTLED && is_next_attempt(known, x)) {
-        /* The server has already applied the retry verdict. Discard it, because
-         * resending it would apply it to this new delivery. */
+        /* Discard the verdict, because resending it would apply it to this new
+         * delivery. */
         unacked_set_forget(h, known);
         insert(h, x);
     } else if (known->state == UNACKED_SENT) {
         /* Save this delivery until the reply to the sent verdict shows whether it is
          * new or a duplicate. */
-        mem_free(known->again);
+        unacked_free(known->again);
         known->again = x;
     } else {
-        mem_free(x);
+        unacked_free(x);
     }
 }
 
@@ -152,10 +164,10 @@ unacked_set_handle_reply(struct unacked_set *h, int code)
 {
     struct unacked *x = unacked_set_first(h, UNACKED_SENT);
     assert(x != NULL);
-    if (code == FAILURE_NACK && x->verdict == HOLDFAST_REJECT) {
+    if (code == FAILURE_NACK && x->verdict == VERDICT_REJECT) {
         /* A message with durability 0 cannot become a dead letter, so acknowledge it
          * instead. */
-        x->verdict = HOLDFAST_ACK;
+        x->verdict = VERDICT_ACK;
         unacked_set_move(h, x, UNACKED_SETTLED);
         return;
     }

@@ -3,8 +3,8 @@
  * delivery of that message. It uses no clock, lock or socket.
  *
  *   WAITING ──► HANDLING ──► SETTLED ──sent──► SENT ──reply──► freed
- *                  │            ▲                │
- *                 KEPT          └─── connection lost */
+ *      │                      ▲  ▲               │
+ *      └── returned unseen ───┘  └─ connection lost */
 #ifndef HF_CLIENT_UNACKED_H
 #define HF_CLIENT_UNACKED_H
 
@@ -14,13 +14,30 @@
 #include "client/fields.h"
 #include "client/holdfast.h"
 
+struct client_delivery;
+
 enum unacked_state {
     UNACKED_WAITING,
     UNACKED_HANDLING,
-    UNACKED_KEPT,
     UNACKED_SETTLED,
     UNACKED_SENT,
     UNACKED_STATES
+};
+
+/* The request that settles a message. */
+enum unacked_verdict {
+    VERDICT_ACK,
+    VERDICT_RETRY,
+    VERDICT_REJECT,
+    VERDICT_REQUEUE, /* A shutdown has interrupted the handler. */
+    VERDICT_UNSEEN,  /* No handler has started on the message. */
+};
+
+/* The optional fields of a nack. */
+struct nack_details {
+    char reason[LIMIT_REASON_BYTES + 1];
+    bool has_delay; /* If false, a retry uses the queue's backoff. */
+    uint32_t delay_secs;
 };
 
 struct unacked {
@@ -30,10 +47,13 @@ struct unacked {
     struct tree_node by_id;
     enum unacked_state state;
     char id[HOLDFAST_ID_SIZE];
-    char *json; /* The delivery frame. */
+    /* The delivery frame. It is NULL after the start of the handler, which takes it. */
+    char *frame;
     uint64_t deliveries;
-    enum holdfast_verdict verdict;
-    char reason[LIMIT_REASON_BYTES + 1];
+    uint64_t arrived_ms;
+    struct client_delivery *delivery; /* Set only in state HANDLING. */
+    enum unacked_verdict verdict;
+    struct nack_details details;
     /* Another delivery of this message that arrived in state SENT, or NULL. */
     struct unacked *again;
 };
@@ -51,7 +71,12 @@ void unacked_set_init(struct unacked_set *h);
 void unacked_set_fini(struct unacked_set *h);
 /* Copies a delivered message into the set as WAITING, unless it duplicates a known
  * delivery. */
-void unacked_set_add(struct unacked_set *h, const struct fields *frame);
+void
+unacked_set_add(struct unacked_set *h, const struct fields *frame, uint64_t now_ms);
+/* Returns the message with this id, or NULL. */
+struct unacked *unacked_set_find(const struct unacked_set *h, const char *id);
+/* Returns the newest message in a state. The state must have a message. */
+struct unacked *unacked_set_last(const struct unacked_set *h, enum unacked_state state);
 /* Returns the oldest message in a state, or NULL. */
 struct unacked *unacked_set_first(const struct unacked_set *h,
                                   enum unacked_state state);
@@ -65,10 +90,7 @@ void unacked_set_forget(struct unacked_set *h, struct unacked *x);
 
 /* Removes and frees all messages in a state. */
 void unacked_set_forget_all(struct unacked_set *h, enum unacked_state state);
-/* Frees a message that an administrator has removed from the queue, if it is WAITING or
- * KEPT. */
-void unacked_set_withdraw(struct unacked_set *h, const char *id);
-/* Handles the server's reply to the oldest verdict (ack, retry or reject) that was
+/* Handles the server's reply to the oldest verdict that was
  * sent. `code` is the reply's error code, or 0. A message in state SENT must exist. */
 void unacked_set_handle_reply(struct unacked_set *h, int code);
 /* Moves all SENT messages to the front of the SETTLED list after the connection was

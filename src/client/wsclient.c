@@ -19,6 +19,7 @@
 
 #define READ_BYTES   65536
 #define RECORD_BYTES 16384
+#define MASKS_BYTES  256
 #define FRAME_MAX    (16u << 20) /* Escaping can expand a 1 MiB message to 6 MiB. */
 
 struct wsclient {
@@ -28,7 +29,10 @@ struct wsclient {
     size_t in_used; /* The bytes of `in` that have been consumed. */
     struct bytes out;
     size_t out_used;
-    uint32_t mask;
+    /* Random bytes for the masks of the next frames. They are fetched in bulk, because
+     * each call of the generator is slow. */
+    uint8_t masks[MASKS_BYTES];
+    size_t masks_left;
     uint16_t close_code;
     bool is_closed;
     bool has_received;
@@ -112,7 +116,6 @@ struct wsclient *
 wsclient_new(int fd, struct ssl_st *ssl, struct slice rest)
 {
     struct wsclient *c = mem_calloc(1, sizeof *c);
-    (void)RAND_bytes((unsigned char *)&c->mask, sizeof c->mask);
     c->close_code = 1006;
     c->fd = fd;
     c->ssl = ssl;
@@ -147,10 +150,29 @@ wsclient_close_code(const struct wsclient *c)
     return c->close_code;
 }
 
+/* Stores an unpredictable mask (RFC 6455, section 5.3) in the first four bytes of out.
+ * Returns false if the random generator has failed. */
+static bool
+next_mask(struct wsclient *c, uint8_t *out)
+{
+    if (c->masks_left == 0 && RAND_bytes(c->masks, sizeof c->masks) == 1)
+        c->masks_left = sizeof c->masks;
+    if (c->masks_left == 0)
+        return false;
+    c->masks_left -= 4;
+    memcpy(out, c->masks + c->masks_left, 4);
+    return true;
+}
+
 static void
 send_frame(struct wsclient *c, uint8_t opcode, struct slice payload)
 {
     uint8_t mask[8];
+    if (!next_mask(c, mask)) {
+        /* The frame cannot be sent, so make the connection fail. */
+        (void)shutdown(c->fd, SHUT_RDWR);
+        return;
+    }
     bytes_put_u8(&c->out, 0x80 | opcode);
     if (payload.size < 126) {
         bytes_put_u8(&c->out, (uint8_t)(0x80 | payload.size));
@@ -161,9 +183,7 @@ send_frame(struct wsclient *c, uint8_t opcode, struct slice payload)
         bytes_put_u8(&c->out, 0x80 | 127);
         bytes_put_u64be(&c->out, payload.size);
     }
-    c->mask = c->mask * 1664525u + 1013904223u;
-    memcpy(mask, &c->mask, 4);
-    memcpy(mask + 4, &c->mask, 4);
+    memcpy(mask + 4, mask, 4);
     bytes_put(&c->out, mask, 4);
     uint8_t *at = bytes_extend(&c->out, payload.size);
     size_t i = 0;

@@ -32,12 +32,7 @@ check_arguments(const struct options *o,
                 char **argv)
 {
     char error[OPTIONS_ERROR_BYTES];
-    struct options checked = *o;
-    /* Do not reject --key-file here, because choose_transport() gives a more helpful
-     * error for it. */
-    if (command_transports(c) == ON_WSS)
-        checked.given[OPTION_KEY_FILE] = false;
-    return command_check(c, SCOPE_CLI, &checked, (size_t)argc, argv, error)
+    return command_check(c, SCOPE_CLI, o, (size_t)argc, argv, error)
                ? CTL_DONE
                : ctl_fail(o, CTL_USAGE, "%s", error);
 }
@@ -101,7 +96,7 @@ choose_transport(const struct options *o,
         return ctl_fail(
             o, CTL_USAGE,
             "%s connects to a queue, but an https URL refers to an admin port: use "
-            "--url wss://HOST:PORT/QUEUE (websocket-listen) and --login-file",
+            "--url wss://HOST:PORT/QUEUE (websocket-listen)",
             c->noun);
     if (!is_https && is_named && (command_transports(c) & ON_WSS) == 0)
         return ctl_fail(o, CTL_USAGE,

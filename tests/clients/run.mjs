@@ -14,7 +14,6 @@ const built = (path) => join(root, "build", path);
 // `isPending` still has the previous driver interface and is skipped.
 const LANGUAGES = {
   c: {
-    isPending: true,
     driver: [built("tests/clients/driver")],
     tests: [],
   },

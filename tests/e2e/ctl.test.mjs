@@ -531,10 +531,10 @@ test("an unreachable new node is reported with its address", () => {
 });
 
 test("an oversized body is reported as too long", () => {
-  for (const size of [70000, 3000000]) {
-    const r = ctl(["pub", "-", "--json", ...wss()], { input: "x".repeat(size) });
+  for (const [size, options, error] of [[70000, ["--copy"], /too long.*max-ws-msg-len/], [3000000, [], /3000000 bytes.*1048576/]]) {
+    const r = ctl(["pub", "-", "--json", ...options, ...wss()], { input: "x".repeat(size) });
     assert.equal(r.status, EXIT.refused, r.stderr);
-    assert.match(document(r, "pub").error, /code 1009.*too long.*max-ws-msg-len/);
+    assert.match(document(r, "pub").error, error);
   }
   const add = ctl(["msg", "add", "x".repeat(70000), "--json", ...wss()]);
   assert.equal(add.status, EXIT.refused);

@@ -27,12 +27,13 @@ publication_of(const struct options *o, struct slice body)
         return m;
     if (o->given[OPTION_DURABILITY])
         m.durability = o->durability == 0 ? HOLDFAST_ZERO : (int)o->durability;
-    m.delay_secs = (uint32_t)o->delay_secs;
+    if (o->given[OPTION_DELAY])
+        m.delay_secs = o->delay_secs == 0 ? HOLDFAST_ZERO : (int)o->delay_secs;
     m.priority = (uint32_t)o->priority;
     m.ttl_secs = (uint32_t)o->ttl_secs;
     m.key = o->key;
     m.kind = o->kind;
-    m.topic = o->topic;
+    m.subject = o->topic;
     return m;
 }
 
@@ -78,7 +79,7 @@ publish_body(struct pub *p, struct slice body)
     struct holdfast_error error;
     if (!p->o->is_binary && !utf8_is_valid(body))
         return ctl_fail(p->o, CTL_USAGE, "the body is not UTF-8 text: use --binary");
-    int failure = holdfast_publish(p->library.client, &m, &result, &error);
+    int failure = holdfast_publish(p->library.client, p->o->queue, &m, &result, &error);
     if (failure == 0) {
         print_result(p->o, &result);
         p->count++;
@@ -119,7 +120,7 @@ ctl_pub(const struct options *o, int argc, char **argv)
     struct holdfast_error error;
     uint64_t count = o->count == 0 ? 1 : o->count;
     enum ctl_exit code = library_open(&p.library, o, "publisher");
-    if (code == CTL_DONE && publisher_log_in(p.library.client, &error) != 0)
+    if (code == CTL_DONE && publisher_log_in(p.library.client, o->queue, &error) != 0)
         code = library_fail(&p.library, &error); /* Fail before reading any input. */
     if (code == CTL_DONE && (argc == 0 || strcmp(argv[0], "-") == 0))
         code = publish_lines(&p);

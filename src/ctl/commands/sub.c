@@ -20,7 +20,7 @@ static bool
 print_message(const struct options *o, const struct holdfast_message *m)
 {
     struct slice line =
-        o->is_json ? slice_from_text(m->json) : slice_of(m->body, m->size);
+        o->is_json ? slice_from_text(m->frame) : slice_of(m->body, m->size);
     struct bytes encoded = {0};
     if (!o->is_json && m->is_binary && !o->is_binary && m->size > 0) {
         base64_encode(line, bytes_extend(&encoded, base64_encoded_size(line.size)));
@@ -49,19 +49,22 @@ message_cb(struct holdfast_message *m, void *context)
         return HOLDFAST_KEEP;
     }
     s->printed++;
-    return o->has_no_ack ? HOLDFAST_KEEP : HOLDFAST_ACK;
+    return o->has_no_ack && !o->is_copy ? HOLDFAST_KEEP : HOLDFAST_ACK;
 }
 
 static enum ctl_exit
 consume(struct sub *s, const struct options *o)
 {
     const struct holdfast_consume_options options = {
-        .capacity = (uint32_t)o->capacity,
+        .handler = message_cb,
+        .context = s,
+        .prefetch = (uint32_t)o->capacity - 1,
+        .requeues_kept = true,
         .max_messages = o->count,
         .idle_timeout_ms = o->count != 0 ? (uint32_t)o->timeout_secs * 1000 : 0,
     };
     struct holdfast_error error;
-    int failure = holdfast_consume(s->library.client, &options, message_cb, s, &error);
+    int failure = holdfast_consume(s->library.client, o->queue, &options, &error);
     if (s->code != CTL_DONE)
         return s->code;
     if (failure != 0)

@@ -1,4 +1,4 @@
-/* Reads the access key for the admin port. The key comes from a file, a context or the
+/* Reads an access key. The key comes from a file, a context or the
  * environment, and never from the command line. No message contains the secret. */
 #ifndef HF_CTL_TRANSPORT_ACCESS_KEY_H
 #define HF_CTL_TRANSPORT_ACCESS_KEY_H

@@ -47,9 +47,12 @@ context_check_secret(const struct options *o, const char *urls)
         return ctl_fail(o, CTL_USAGE,
                         "--login-file is for a queue (wss://): for an admin port "
                         "(https://), use an access key with --key-file");
-    if (!is_https && o->key_file != NULL)
+    if (urls == NULL && o->key_file != NULL)
         return ctl_fail(o, CTL_USAGE,
-                        "--key-file is for an admin port: use --url https://HOST:PORT");
+                        "--key-file requires an address: use --url https://HOST:PORT "
+                        "for an admin port, or wss://HOST:PORT for a queue");
+    if (o->login_file != NULL && o->key_file != NULL)
+        return ctl_fail(o, CTL_USAGE, "use either --login-file or --key-file");
     return CTL_DONE;
 }
 

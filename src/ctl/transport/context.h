@@ -1,5 +1,5 @@
-/* Manages contexts. A context is a named connection profile with either a queue's URL
- * and credentials or an admin port's URL and access key. It is stored in
+/* Manages contexts. A context is a named connection profile with a queue's URL
+ * or an admin port's URL, and with credentials or an access key. It is stored in
  * ~/.config/holdfast/contexts/NAME.json, which only its owner may read. */
 #ifndef HF_CTL_TRANSPORT_CONTEXT_H
 #define HF_CTL_TRANSPORT_CONTEXT_H
@@ -31,8 +31,8 @@ bool context_is_in_use(void);
 /* Validates comma-separated URLs of queues or admin ports. Prints an error and returns
  * CTL_USAGE if any is invalid. */
 enum ctl_exit context_check_urls(const struct options *o, const char *urls) MUST_USE;
-/* Prints an error and returns CTL_USAGE if --login-file is combined with https URLs, or
- * --key-file with other URLs. urls may be NULL. */
+/* Prints an error and returns CTL_USAGE if --login-file is combined with https URLs or
+ * with --key-file, or if --key-file has no URLs. urls may be NULL. */
 enum ctl_exit context_check_secret(const struct options *o, const char *urls) MUST_USE;
 
 #endif

@@ -7,17 +7,20 @@
 #include "ctl/cli/interrupt.h"
 #include "ctl/transport/login.h"
 
-#define CLOSE_MS   2000
+#define GRACE_MS   1000
+#define CLOSE_MS   1000
 /* A connection is dead after this long without input, which is three heartbeat
  * intervals. See holdfast-protocol(7). */
 #define SILENCE_MS 4000
 
 static void
 listener_cb(enum holdfast_event event,
+            const char *queue,
             const struct holdfast_error *reason,
             void *context)
 {
     struct library *l = context;
+    (void)queue;
     switch (event) {
     case HOLDFAST_CONNECTED:
         if (atomic_exchange(&l->is_broken, false))
@@ -33,30 +36,38 @@ listener_cb(enum holdfast_event event,
     }
 }
 
+/* Discards the library's log, because listener_cb() reports the same events. */
+static void
+discard_log_cb(enum holdfast_level level, const char *text, void *context)
+{
+    (void)level;
+    (void)text;
+    (void)context;
+}
+
 /* Creates the library client. Takes ownership of ws, also on failure. */
 static enum ctl_exit
 adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
 {
     const struct options *o = l->o;
-    const struct holdfast_login login = {t->login.username, t->login.password};
     const struct holdfast_options options = {
         .urls = t->target.url,
         .ca = t->target.ca,
         .host = t->target.host,
-        .publisher = login,
-        .subscriber = login,
         .is_copy = o->is_copy,
         /* For --reconnect 0, pass 1 ms, because libholdfast treats 0 as no timeout. */
         .outage_timeout_ms =
             o->reconnect_secs != 0 ? (uint32_t)o->reconnect_secs * 1000 : 1,
         .answer_timeout_ms = (uint32_t)o->timeout_secs * 1000,
+        .grace_ms = GRACE_MS,
         .close_timeout_ms = CLOSE_MS,
         .heartbeat_ms = SILENCE_MS / 3,
+        .log = discard_log_cb,
         .listener = listener_cb,
-        .listener_context = l,
+        .context = l,
     };
     struct holdfast_error error;
-    if (client_create(&options, &l->client, &error) != 0) {
+    if (client_create(&options, &t->login, &l->client, &error) != 0) {
         wsclient_free(ws);
         return library_fail(l, &error);
     }
@@ -103,9 +114,6 @@ library_fail(struct library *l, const struct holdfast_error *error)
     case HOLDFAST_CONNECTION:
         return ctl_fail(l->o, CTL_UNREACHABLE, "no reply to the login: %s",
                         error->reason);
-    case HOLDFAST_TOO_LARGE:
-        return ctl_fail(l->o, CTL_REFUSED, "rejected (close code %d): %s",
-                        WSCLIENT_TOO_LONG, error->reason);
     case HOLDFAST_INVALID:
         return ctl_fail(l->o, CTL_USAGE, "%s", error->reason);
     case HOLDFAST_SYSTEM:

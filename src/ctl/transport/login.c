@@ -46,10 +46,11 @@ login_from_prompt(const struct options *o, const char *role, struct client_login
     struct ctl_state *s = o->state;
     if (s->password[0] == '\0') {
         if (isatty(STDIN_FILENO) == 0 || isatty(STDERR_FILENO) == 0)
-            return ctl_fail(o, CTL_USAGE,
-                            "no login for the role %s: use --login-file, --context, or "
-                            "HOLDFAST_USERNAME and HOLDFAST_PASSWORD",
-                            role);
+            return ctl_fail(
+                o, CTL_USAGE,
+                "no login for the role %s: use --key-file, --login-file, --context, "
+                "HOLDFAST_ACCESS_KEY, or HOLDFAST_USERNAME and HOLDFAST_PASSWORD",
+                role);
         if (login->username[0] != '\0')
             (void)snprintf(s->username, sizeof s->username, "%s", login->username);
         else if (!prompt("Username", false, s->username, sizeof s->username))
@@ -62,6 +63,18 @@ login_from_prompt(const struct options *o, const char *role, struct client_login
     return CTL_DONE;
 }
 
+/* Uses the target's access key as the credentials. */
+static enum ctl_exit
+login_from_key(const struct options *o, struct login_target *t)
+{
+    struct admin_key key = {.id = ""};
+    enum ctl_exit code = target_find_key(o, &t->target, &key);
+    (void)snprintf(t->login.username, sizeof t->login.username, "%s", key.id);
+    (void)snprintf(t->login.password, sizeof t->login.password, "%s", key.secret);
+    explicit_bzero(&key, sizeof key);
+    return code;
+}
+
 static enum ctl_exit
 find_login(const struct options *o, const char *role, struct login_target *t)
 {
@@ -71,8 +84,12 @@ find_login(const struct options *o, const char *role, struct login_target *t)
         slice_of(t->target.context.logins.data, t->target.context.logins.size);
     if (o->login_file != NULL)
         return login_of_file(o, o->login_file, role, &t->login);
+    if (o->key_file != NULL)
+        return login_from_key(o, t);
     if (o->context != NULL && login_of_role(stored, role, &t->login))
         return CTL_DONE;
+    if (o->context != NULL && t->target.context.key.id[0] != '\0')
+        return login_from_key(o, t);
     if (username != NULL && username[0] != '\0') {
         (void)snprintf(t->login.username, sizeof t->login.username, "%s", username);
         if (password == NULL || password[0] == '\0')
@@ -82,6 +99,8 @@ find_login(const struct options *o, const char *role, struct login_target *t)
     }
     if (stored.size > 0 && login_of_role(stored, role, &t->login))
         return CTL_DONE;
+    if (target_has_key(&t->target))
+        return login_from_key(o, t);
     return login_from_prompt(o, role, &t->login);
 }
 
@@ -123,7 +142,7 @@ log_in(struct wsclient *c,
     bool is_copy = o->is_copy && strcmp(role, "admin") != 0;
     json_write_begin(&w, &text);
     json_object_begin(&w, NULL);
-    login_put(&w, &t->login, role, is_copy);
+    client_put_login(&w, &t->login, role, is_copy);
     bytes_put_text(&text, extra);
     json_object_end(&w);
     wsclient_send(c, slice_of(text.data, text.size), true);
@@ -157,8 +176,11 @@ connect_to(const struct options *o,
         .has_flags = true,
     };
     enum ctl_exit code = target_check(o, &t->target);
+    struct holdfast_error error;
     if (code != CTL_DONE)
         return code;
+    if (client_check_queue(o->queue, &error) != 0)
+        return ctl_fail(o, CTL_USAGE, "%s", error.reason);
     enum status st = connect_any(&options, &reason, ret_client);
     if (st != ST_OK)
         code = ctl_fail(o, exit_of_connect(st), "%.*s", (int)reason.size,

@@ -3,8 +3,8 @@
 #ifndef HF_CTL_TRANSPORT_LOGIN_H
 #define HF_CTL_TRANSPORT_LOGIN_H
 
-#include "client/logins.h"
 #include "client/wsclient.h"
+#include "ctl/transport/logins.h"
 #include "ctl/transport/target.h"
 
 /* A queue's address and the credentials for one role. */
@@ -24,8 +24,8 @@ void login_put_target(const struct options *o, struct bytes *out);
  *
  * The address and credentials come from the first of these sources that has them: the
  * options, --context, the environment (HOLDFAST_URL, _CA, _HOST, _USERNAME and
- * _PASSWORD), the current context, and a prompt. If o->queue is set, it selects the
- * queue instead of the URL. It must then be a valid URL path segment. */
+ * _PASSWORD), the current context, an access key, and a prompt. If o->queue is set, it
+ * selects the queue instead of the URL. */
 enum ctl_exit login_connect(const struct options *o,
                             const char *role,
                             const char *extra,

@@ -3,8 +3,8 @@
 #ifndef HF_CTL_TRANSPORT_LOGIN_FILE_H
 #define HF_CTL_TRANSPORT_LOGIN_FILE_H
 
-#include "client/logins.h"
 #include "ctl/cli/options.h"
+#include "ctl/transport/logins.h"
 
 /* Merges a file's credentials into logins, which is empty or a JSON object keyed by
  * role. Roles that the file lacks are preserved. On failure, prints an error and

@@ -59,10 +59,17 @@ target_check(const struct options *o, const struct target *target)
     return code == CTL_DONE ? ctl_check_file(o, target->ca) : code;
 }
 
-static enum ctl_exit
-find_key(const struct options *o,
-         const struct target *target,
-         struct admin_key *ret_key)
+bool
+target_has_key(const struct target *target)
+{
+    return target->context.key.id[0] != '\0' ||
+           or_null(getenv("HOLDFAST_ACCESS_KEY")) != NULL;
+}
+
+enum ctl_exit
+target_find_key(const struct options *o,
+                const struct target *target,
+                struct admin_key *ret_key)
 {
     const char *variable = or_null(getenv("HOLDFAST_ACCESS_KEY"));
     if (o->key_file != NULL)
@@ -90,5 +97,5 @@ target_get_https(const struct options *o,
     *https = (struct https_target){
         .urls = target->url, .ca = target->ca, .host = target->host};
     enum ctl_exit code = target_check(o, target);
-    return code == CTL_DONE ? find_key(o, target, &https->key) : code;
+    return code == CTL_DONE ? target_find_key(o, target, &https->key) : code;
 }

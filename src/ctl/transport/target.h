@@ -29,6 +29,13 @@ void target_fini(struct target *target);
  * an error and returns the exit code. */
 enum ctl_exit target_check(const struct options *o,
                            const struct target *target) MUST_USE;
+/* Returns true if the target's context or the environment has an access key. */
+bool target_has_key(const struct target *target);
+/* Finds the access key in the same order as target_find(). On failure, prints an error
+ * and returns the exit code. */
+enum ctl_exit target_find_key(const struct options *o,
+                              const struct target *target,
+                              struct admin_key *ret_key) MUST_USE;
 /* Fills in https for a target with https URLs. The access key is searched for in the
  * same order as in target_find(). On failure, prints an error and returns the exit
  * code. */

@@ -1,8 +1,8 @@
 /* Tests the features that only the C library has, which scenarios.json cannot cover:
- * threads, callbacks and consumer limits.
+ * threads, callbacks, kept messages, tracing hooks and consumer limits.
  *
- * Usage: calls URL LOGIN-FILE CA-FILE. The queue must be empty, and is empty again
- * afterwards. */
+ * The environment names the cluster. The program declares the queue "calls", which must
+ * be empty and is empty again afterwards. */
 #include "client/holdfast.h"
 
 #include <assert.h>
@@ -12,14 +12,16 @@
 
 #define THREADS 3
 #define EACH    50
+#define QUEUE   "calls"
+#define PARENT  "00-0123456789abcdef0123456789abcdef-0123456789abcdef-01"
+#define CHILD   "00-0123456789abcdef0123456789abcdef-fedcba9876543210-01"
 
-static const struct holdfast_consume_options ONE = {.max_messages = 1};
 static struct holdfast *client;
 
 static int
 publish(struct holdfast_publication m)
 {
-    return holdfast_publish(client, &m, NULL, NULL);
+    return holdfast_publish(client, QUEUE, &m, NULL, NULL);
 }
 
 static enum holdfast_verdict
@@ -30,9 +32,19 @@ expect_cb(struct holdfast_message *m, void *body)
 }
 
 static void
+consume_one(holdfast_handler_cb *handler, const void *context)
+{
+    const struct holdfast_consume_options options = {.handler = handler,
+                                                     .context = (void *)context,
+                                                     .max_messages = 1,
+                                                     .requeues_kept = true};
+    assert(holdfast_consume(client, QUEUE, &options, NULL) == 0);
+}
+
+static void
 expect(const char *body)
 {
-    assert(holdfast_consume(client, &ONE, expect_cb, (void *)body, NULL) == 0);
+    consume_one(expect_cb, body);
 }
 
 static void
@@ -42,11 +54,18 @@ invalid_messages_are_rejected_before_sending(void)
         {.text = "\xff"},
         {.text = "a", .key = "\xff"},
         {.text = "a", .body = "b", .size = 1},
+        {.text = "a", .json = "1"},
         {.size = 1},
         {.attributes = &(struct holdfast_attribute){"a", NULL}, .attribute_count = 1},
     };
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
         assert(publish(bad[i]) == HOLDFAST_INVALID);
+    assert(holdfast_publish(client, "a\r\nb",
+                            &(struct holdfast_publication){.text = "a"}, NULL,
+                            NULL) == HOLDFAST_INVALID);
+    assert(holdfast_declare_queue(client, QUEUE, "max-retries", NULL) ==
+           HOLDFAST_INVALID);
+    assert(holdfast_consume(client, QUEUE, NULL, NULL) == HOLDFAST_INVALID);
 }
 
 static void
@@ -62,7 +81,7 @@ confirm_cb(const struct holdfast_publish_result *result,
     assert(publish(m) == HOLDFAST_INVALID);
     assert(holdfast_flush(client, NULL) == HOLDFAST_INVALID);
     if (next != NULL)
-        assert(holdfast_publish_async(client, &m, confirm_cb, NULL, NULL) == 0);
+        assert(holdfast_publish_async(client, QUEUE, &m, confirm_cb, NULL, NULL) == 0);
 }
 
 static void
@@ -70,7 +89,8 @@ a_callback_may_publish_but_not_wait(void)
 {
     const struct holdfast_publication empty = {.is_binary = true};
     sigset_t blocked;
-    assert(holdfast_publish_async(client, &empty, confirm_cb, "next", NULL) == 0);
+    assert(holdfast_publish_async(client, QUEUE, &empty, confirm_cb, "next", NULL) ==
+           0);
     assert(holdfast_flush(client, NULL) == 0);
     assert(pthread_sigmask(SIG_BLOCK, NULL, &blocked) == 0);
     assert(!sigismember(&blocked, SIGPIPE));
@@ -79,21 +99,100 @@ a_callback_may_publish_but_not_wait(void)
 }
 
 static enum holdfast_verdict
-keep_cb(struct holdfast_message *m, void *context)
+keep_cb(struct holdfast_message *m, void *ret_message)
 {
-    (void)m;
-    (void)context;
+    *(struct holdfast_message **)ret_message = m;
     return HOLDFAST_KEEP;
 }
 
 static void
-unacked_messages_are_requeued_and_idle_consumers_time_out(void)
+kept_messages_are_requeued_and_outlive_their_consumer(void)
 {
-    const struct holdfast_consume_options idle = {.idle_timeout_ms = 50};
+    struct holdfast_message *m = NULL;
     assert(publish((struct holdfast_publication){.text = "kept"}) == 0);
-    assert(holdfast_consume(client, &ONE, keep_cb, NULL, NULL) == 0);
+    consume_one(keep_cb, &m); /* holdfast_close() frees this message. */
+    consume_one(keep_cb, &m);
+    assert(strcmp(m->body, "kept") == 0 && m->deliveries == 2);
+    assert(holdfast_cancelled(m) == HOLDFAST_CANCEL_SHUTDOWN);
+    assert(holdfast_settle(m, HOLDFAST_KEEP) == HOLDFAST_INVALID);
+    assert(holdfast_settle(m, HOLDFAST_ACK) == HOLDFAST_REVOKED);
     expect("kept");
-    assert(holdfast_consume(client, &idle, expect_cb, "nothing", NULL) == 0);
+}
+
+static void
+idle_consumers_time_out(void)
+{
+    const struct holdfast_consume_options idle = {
+        .handler = expect_cb, .context = "nothing", .idle_timeout_ms = 50};
+    assert(holdfast_consume(client, QUEUE, &idle, NULL) == 0);
+}
+
+static enum holdfast_verdict
+settle_early_cb(struct holdfast_message *m, void *context)
+{
+    (void)context;
+    assert(m->deliveries == 1);
+    assert(holdfast_settle(m, HOLDFAST_ACK) == 0);
+    assert(holdfast_settle(m, HOLDFAST_RETRY) == HOLDFAST_INVALID);
+    return HOLDFAST_REJECT;
+}
+
+static void
+the_first_verdict_applies_and_max_messages_fetches_no_extra_message(void)
+{
+    const struct holdfast_publication two[] = {{.text = "a"}, {.text = "b"}};
+    assert(holdfast_publish_many(client, QUEUE, two, 2, NULL, NULL) == 0);
+    consume_one(settle_early_cb, NULL);
+    consume_one(settle_early_cb, NULL);
+}
+
+static _Atomic int open_spans;
+static _Atomic int failed_spans;
+
+static void
+begin_span_cb(struct holdfast_span *span, void *context)
+{
+    assert(strcmp(span->queue, QUEUE) == 0);
+    assert((span->message_id != NULL) == (span->operation == HOLDFAST_PROCESS));
+    if (span->operation == HOLDFAST_SEND && span->traceparent != NULL) {
+        assert(strcmp(span->traceparent, PARENT) == 0);
+        span->traceparent = CHILD;
+    }
+    span->data = context;
+    open_spans++;
+}
+
+static void
+end_span_cb(const struct holdfast_span *span, const char *failure, void *context)
+{
+    assert(span->data == context && (failure != NULL || span->message_id != NULL));
+    failed_spans += failure != NULL;
+    open_spans--;
+}
+
+static enum holdfast_verdict
+traced_cb(struct holdfast_message *m, void *context)
+{
+    (void)context;
+    assert(strcmp(m->traceparent, CHILD) == 0 && strcmp(m->tracestate, "a=b") == 0);
+    assert(m->span_data == &client && m->is_json && m->attribute_count == 3);
+    assert(holdfast_get_attribute(m, "missing") == NULL);
+    return m->deliveries == 1 ? holdfast_retry_after(m, 0, "again") : HOLDFAST_ACK;
+}
+
+static void
+the_context_of_the_send_span_reaches_the_handler(void)
+{
+    int failed_before = failed_spans;
+    assert(publish((struct holdfast_publication){
+               .json = "{}",
+               .traceparent = PARENT,
+               .tracestate = "a=b",
+               .attributes = &(struct holdfast_attribute){"traceparent", "replaced"},
+               .attribute_count = 1}) == 0);
+    consume_one(traced_cb, NULL);
+    consume_one(traced_cb, NULL);
+    assert(failed_spans == failed_before + 1);
 }
 
 static enum holdfast_verdict
@@ -109,9 +208,11 @@ count_cb(struct holdfast_message *m, void *count)
 static void *
 work_cb(void *count)
 {
+    const struct holdfast_consume_options options = {
+        .handler = count_cb, .context = count, .concurrency = 2, .prefetch = 3};
     for (int i = 0; i < EACH; i++)
         assert(publish((struct holdfast_publication){.text = "question"}) == 0);
-    assert(holdfast_consume(client, NULL, count_cb, count, NULL) == 0);
+    assert(holdfast_consume(client, QUEUE, &options, NULL) == 0);
     return NULL;
 }
 
@@ -128,16 +229,23 @@ threads_share_a_client_and_one_stop_ends_all(void)
 }
 
 int
-main(int argc, char **argv)
+main(void)
 {
-    assert(argc == 4);
-    const struct holdfast_options options = {
-        .urls = argv[1], .login = argv[2], .ca = argv[3], .max_pending = 1};
+    const struct holdfast_options options = {.max_pending = 1,
+                                             .begin_span = begin_span_cb,
+                                             .end_span = end_span_cb,
+                                             .context = &client};
     assert(holdfast_connect(&options, &client, NULL) == 0);
+    assert(holdfast_declare_queue(client, QUEUE,
+                                  " max-retries=5  dispatch=round-robin ", NULL) == 0);
     invalid_messages_are_rejected_before_sending();
     a_callback_may_publish_but_not_wait();
-    unacked_messages_are_requeued_and_idle_consumers_time_out();
+    kept_messages_are_requeued_and_outlive_their_consumer();
+    the_first_verdict_applies_and_max_messages_fetches_no_extra_message();
+    the_context_of_the_send_span_reaches_the_handler();
+    idle_consumers_time_out();
     threads_share_a_client_and_one_stop_ends_all();
     assert(holdfast_close(client, NULL) == 0);
+    assert(open_spans == 0);
     return 0;
 }

@@ -1,22 +1,28 @@
-/* The libholdfast driver for scenarios.json. It publishes or consumes, and prints each
- * event as a line of JSON. ../README.md specifies its interface.
+/* The libholdfast driver for scenarios.json. It publishes, consumes or declares, and
+ * prints each event as a line of JSON. ../README.md specifies its interface.
  *
- * Usage: driver publish|consume NAME=VALUE... */
+ * Usage: driver publish|consume|declare NAME=VALUE... */
 #include "base/json.h"
 #include "client/holdfast.h"
 
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#define POLL_US 20000
+#define POLL_US      20000
+#define QUEUES_MAX   8
+#define MESSAGES_MAX 1000 /* The limit for many=1 and manual=1. */
 
 static char **arguments;
 static struct holdfast *_Atomic client;
 static _Atomic bool is_stopped;
+static _Atomic bool stops_client; /* False if SIGTERM stops only the consumers. */
 static _Atomic uint32_t pending;
+static const char *queues[QUEUES_MAX];
+static size_t queue_count;
 
 static char *
 option(const char *name)
@@ -88,6 +94,7 @@ emit(const char *name, const struct holdfast_error *error)
 
 static void
 listener_cb(enum holdfast_event event,
+            const char *queue,
             const struct holdfast_error *reason,
             void *context)
 {
@@ -97,7 +104,45 @@ listener_cb(enum holdfast_event event,
         [HOLDFAST_SESSION_LOST] = "session-lost",
     };
     (void)context;
+    (void)queue;
     emit(names[event], reason);
+}
+
+static void
+log_cb(enum holdfast_level level, const char *text, void *context)
+{
+    static const char *const levels[] = {[HOLDFAST_INFO] = "info",
+                                         [HOLDFAST_WARNING] = "warning",
+                                         [HOLDFAST_ERROR] = "error"};
+    struct event e;
+    (void)context;
+    event_begin(&e, "log", NULL);
+    event_put(&e, "level", levels[level]);
+    event_put(&e, "text", text);
+    event_print(&e);
+}
+
+/* --- Declaring --- */
+
+static int
+declare(struct holdfast_error *error)
+{
+    const char *what = option("what") != NULL ? option("what") : "queue";
+    char *settings = option("settings");
+    const struct holdfast_subscription s = {.topic = option("topic"),
+                                            .settings = settings};
+    int code;
+    if (settings != NULL)
+        settings[strcspn(settings, ":")] = '=';
+    if (strcmp(what, "queue") == 0)
+        code = holdfast_declare_queue(client, queues[0], settings, error);
+    else if (strcmp(what, "topic") == 0)
+        code = holdfast_declare_topic(client, queues[0], settings, error);
+    else
+        code = holdfast_declare_subscription(client, queues[0], &s, error);
+    if (code == 0)
+        emit("declared", NULL);
+    return code;
 }
 
 /* --- Publishing --- */
@@ -135,7 +180,8 @@ publish_one(const struct holdfast_publication *m, uintptr_t n)
     while (m->timeout_ms != 0 && pending > 0 && pending == number("max-pending"))
         (void)usleep(POLL_US);
     pending++;
-    if (holdfast_publish_async(client, m, confirm_cb, (void *)n, &error) != 0) {
+    if (holdfast_publish_async(client, queues[n % queue_count], m, confirm_cb,
+                               (void *)n, &error) != 0) {
         confirm_cb(NULL, &error, (void *)n);
         return;
     }
@@ -144,21 +190,37 @@ publish_one(const struct holdfast_publication *m, uintptr_t n)
     event_print(&e);
 }
 
+/* Publishes the messages with one call, and frees their bodies. */
+static void
+publish_many(const struct holdfast_publication *messages, size_t count)
+{
+    static struct holdfast_outcome outcomes[MESSAGES_MAX];
+    (void)holdfast_publish_many(client, queues[0], messages, count, outcomes, NULL);
+    for (uintptr_t n = 0; n < count; n++) {
+        bool is_ok = outcomes[n].error.code == 0;
+        confirm_cb(is_ok ? &outcomes[n].result : NULL,
+                   is_ok ? NULL : &outcomes[n].error, (void *)n);
+        free((char *)messages[n].text);
+    }
+}
+
 static int
 publish(struct holdfast_error *error)
 {
+    static struct holdfast_publication many[MESSAGES_MAX];
+    size_t many_count = 0;
     char *value = option("attribute");
     const char *name = strsep(&value, ":");
     struct holdfast_publication m = {
         .is_binary = number("hex") != 0,
         .key = option("key"),
         .durability = number_or_zero("durability"),
-        .delay_secs = number("delay"),
+        .delay_secs = number_or_zero("delay"),
         .ttl_secs = number("ttl"),
         .priority = number("priority"),
         .dedupid = option("dedupid"),
         .kind = option("kind"),
-        .topic = option("topic"),
+        .subject = option("topic"),
         .traceparent = option("traceparent"),
         .attributes = &(struct holdfast_attribute){name, value},
         .attribute_count = name != NULL,
@@ -175,10 +237,22 @@ publish(struct holdfast_error *error)
     for (uintptr_t n = 0; !is_stopped && (size = getline(&line, &capacity, bodies)) > 0;
          n++) {
         size -= line[size - 1] == '\n';
-        m.body = line;
-        m.size = m.is_binary ? unhex(line, (size_t)size) : (size_t)size;
+        line[size] = '\0';
+        if (number("many") != 0 && many_count < MESSAGES_MAX) {
+            many[many_count] = m;
+            many[many_count++].text = strdup(line);
+            continue;
+        }
+        if (number("json") != 0) {
+            m.json = line;
+        } else {
+            m.body = line;
+            m.size = m.is_binary ? unhex(line, (size_t)size) : (size_t)size;
+        }
         publish_one(&m, n);
     }
+    if (many_count > 0)
+        publish_many(many, many_count);
     free(line);
     (void)fclose(bodies);
     return holdfast_flush(client, error);
@@ -199,11 +273,14 @@ emit_message(const struct holdfast_message *m)
     else
         json_put_text(&e.w, "body", slice_of(m->body, m->size));
     bytes_fini(&hex);
+    if (m->is_json)
+        json_put_raw(&e.w, "json", slice_of(m->body, m->size));
+    event_put(&e, "queue", m->queue);
     event_put(&e, "id", m->id);
     event_put(&e, "key", m->key);
     event_put(&e, "traceparent", m->traceparent);
     event_put(&e, "kind", m->kind);
-    event_put(&e, "topic", m->topic);
+    event_put(&e, "topic", m->subject);
     json_put_u64(&e.w, "deliveries", m->deliveries);
     json_put_u64(&e.w, "receivedAt", m->received_at_secs);
     json_put_u64(&e.w, "sequenceNumber", m->sequence_number);
@@ -215,27 +292,138 @@ emit_message(const struct holdfast_message *m)
     event_print(&e);
 }
 
-static enum holdfast_verdict
-handler_cb(struct holdfast_message *m, void *gate)
+static bool
+begins_with(const struct holdfast_message *m, const char *word)
 {
-    struct slice body = slice_of(m->body, m->size);
+    return slice_begins_with(slice_of(m->body, m->size), word);
+}
+
+static bool
+is_gate_open(void)
+{
+    return access(option("gate"), F_OK) == 0;
+}
+
+/* Applies the words "later" and "reject". Returns HOLDFAST_ACK for other messages. */
+static enum holdfast_verdict
+choose_verdict(struct holdfast_message *m)
+{
+    if (begins_with(m, "later") && m->deliveries == 1)
+        return holdfast_retry_after(m, 2, NULL);
+    return begins_with(m, "reject") ? holdfast_reject(m, m->body) : HOLDFAST_ACK;
+}
+
+static bool
+should_fail(const struct holdfast_message *m)
+{
+    return begins_with(m, "fail") && m->deliveries < 3;
+}
+
+static enum holdfast_verdict
+fail(struct holdfast_message *m)
+{
+    char reason[256];
+    (void)snprintf(reason, sizeof reason, "DriverError: %.200s", m->body);
+    return holdfast_retry(m, reason);
+}
+
+static enum holdfast_verdict
+handler_cb(struct holdfast_message *m, void *context)
+{
+    (void)context;
     emit_message(m);
-    while (slice_begins_with(body, "wait") && access(gate, F_OK) != 0)
+    while (begins_with(m, "wait") && !is_gate_open())
         (void)usleep(POLL_US);
-    if (slice_begins_with(body, "fail") && m->deliveries < 3)
-        return holdfast_retry(m, m->body);
-    return slice_begins_with(body, "reject") ? holdfast_reject(m, m->body)
-                                             : HOLDFAST_ACK;
+    if (begins_with(m, "block") && m->deliveries == 1 &&
+        holdfast_sleep(m, UINT32_MAX) != HOLDFAST_NOT_CANCELLED)
+        emit("cancelled", NULL);
+    return should_fail(m) ? fail(m) : choose_verdict(m);
+}
+
+static enum holdfast_verdict
+batch_cb(struct holdfast_message *const *messages, size_t count, void *context)
+{
+    enum holdfast_verdict verdict = HOLDFAST_ACK;
+    struct event e;
+    (void)context;
+    event_begin(&e, "batch", NULL);
+    json_put_u64(&e.w, "size", count);
+    event_print(&e);
+    for (size_t i = 0; i < count; i++) {
+        emit_message(messages[i]);
+        enum holdfast_verdict own = choose_verdict(messages[i]);
+        if (own != HOLDFAST_ACK)
+            (void)holdfast_settle(messages[i], own);
+        else if (should_fail(messages[i]))
+            verdict = fail(messages[i]);
+    }
+    return verdict;
+}
+
+/* The messages that keep_cb() has passed to the main thread. */
+static pthread_mutex_t kept_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct holdfast_message *kept[MESSAGES_MAX];
+static size_t kept_count;
+
+static enum holdfast_verdict
+keep_cb(struct holdfast_message *m, void *context)
+{
+    (void)context;
+    emit_message(m);
+    (void)pthread_mutex_lock(&kept_lock);
+    if (kept_count == MESSAGES_MAX)
+        abort();
+    kept[kept_count++] = m;
+    (void)pthread_mutex_unlock(&kept_lock);
+    return HOLDFAST_KEEP;
+}
+
+/* Waits for SIGTERM. Settles the kept messages whenever the gate is open. */
+static void
+settle_until_stopped(void)
+{
+    for (bool is_last = false; !is_last; (void)usleep(POLL_US)) {
+        is_last = is_stopped;
+        (void)pthread_mutex_lock(&kept_lock);
+        for (; kept_count > 0 && is_gate_open(); kept_count--)
+            (void)holdfast_settle(kept[kept_count - 1],
+                                  choose_verdict(kept[kept_count - 1]));
+        (void)pthread_mutex_unlock(&kept_lock);
+    }
 }
 
 static int
 consume(struct holdfast_error *error)
 {
+    bool is_batch = number("batch") != 0;
+    bool is_manual = number("manual") != 0;
     const struct holdfast_consume_options options = {
-        .capacity = number("capacity"),
-        .retry_delay_secs = number_or_zero("retry-delay"),
+        .handler = is_batch    ? NULL
+                   : is_manual ? keep_cb
+                               : handler_cb,
+        .batch_handler = is_batch ? batch_cb : NULL,
+        .concurrency = number("concurrency"),
+        .timeout_ms = 1000 * number("timeout"),
+        .batch_size = number("batch"),
+        .batch_wait_ms = 1000 * number("batch-wait"),
     };
-    return holdfast_consume(client, &options, handler_cb, option("gate"), error);
+    struct holdfast_consumer *consumers[QUEUES_MAX];
+    size_t count = 0;
+    int code = 0;
+    while (code == 0 && count < queue_count) {
+        code = holdfast_consumer_start(client, queues[count], &options,
+                                       &consumers[count], error);
+        count += code == 0;
+    }
+    if (code == 0 && (is_manual || number("cancel") != 0))
+        settle_until_stopped();
+    for (size_t i = 0; i < count && (code != 0 || is_stopped); i++)
+        holdfast_consumer_stop(consumers[i]);
+    for (size_t i = 0; i < count; i++) {
+        int own = holdfast_consumer_wait(consumers[i], code == 0 ? error : NULL);
+        code = code != 0 ? code : own;
+    }
+    return code;
 }
 
 static void
@@ -243,7 +431,8 @@ stop_cb(int signal_number)
 {
     (void)signal_number;
     is_stopped = true;
-    holdfast_stop(client);
+    if (stops_client)
+        holdfast_stop(client);
 }
 
 int
@@ -254,22 +443,29 @@ main(int argc, char **argv)
     arguments = argv + 2;
     const struct holdfast_options options = {
         .urls = option("urls"),
-        .login = option("login"),
+        .access_key = option("access-key"),
         .ca = option("ca"),
         .connect_timeout_ms = 1000 * number("connect-timeout"),
         .outage_timeout_ms = 1000 * number("outage-timeout"),
+        .grace_ms = 1000 * number("grace"),
         .close_timeout_ms = 1000 * number("close-timeout"),
         .max_pending = number("max-pending"),
+        .log = number("default-log") != 0 ? NULL : log_cb,
         .listener = listener_cb,
     };
     struct holdfast *connected = NULL;
     struct holdfast_error error;
+    for (char *names = option("queue"); names != NULL && queue_count < QUEUES_MAX;)
+        queues[queue_count++] = strsep(&names, ",");
+    stops_client = number("cancel") == 0;
     (void)signal(SIGPIPE, SIG_DFL); /* The library must never raise SIGPIPE. */
     (void)signal(SIGTERM, stop_cb);
     int code = holdfast_connect(&options, &connected, &error);
     client = connected;
     if (code == 0 && !is_stopped)
-        code = strcmp(argv[1], "publish") == 0 ? publish(&error) : consume(&error);
+        code = strcmp(argv[1], "publish") == 0   ? publish(&error)
+               : strcmp(argv[1], "consume") == 0 ? consume(&error)
+                                                 : declare(&error);
     if (code != 0)
         emit("error", &error);
     client = NULL;

@@ -29,11 +29,11 @@ deliver(const char *id, int deliveries)
     (void)snprintf(text, sizeof text, "{\"id\":\"%s\",\"deliveries\":%d}", id,
                    deliveries);
     ck_assert(fields_parse(&frame, slice_from_text(text)));
-    unacked_set_add(&h, &frame);
+    unacked_set_add(&h, &frame, 0);
 }
 
 static void
-add_in_state(const char *id, enum unacked_state state, enum holdfast_verdict verdict)
+add_in_state(const char *id, enum unacked_state state, enum unacked_verdict verdict)
 {
     deliver(id, 1);
     struct unacked *x = unacked_set_first(&h, UNACKED_WAITING);
@@ -43,7 +43,7 @@ add_in_state(const char *id, enum unacked_state state, enum holdfast_verdict ver
 
 START_TEST(repeated_delivery_does_not_change_the_state)
 {
-    add_in_state("a", (enum unacked_state)_i, HOLDFAST_RETRY);
+    add_in_state("a", (enum unacked_state)_i, VERDICT_RETRY);
     deliver("a", 1);
     for (int state = 0; state < UNACKED_STATES; state++)
         ck_assert_uint_eq(h.count[state], state == _i);
@@ -51,16 +51,19 @@ START_TEST(repeated_delivery_does_not_change_the_state)
 END_TEST
 
 static const struct {
-    enum holdfast_verdict verdict;
+    enum unacked_verdict verdict;
     int deliveries;
     int code;
     bool is_new;
 } OVERTAKING[] = {
-    {HOLDFAST_ACK, 1, 0, false},
-    {HOLDFAST_ACK, 2, 0, false},
-    {HOLDFAST_ACK, 1, FAILURE_NO_MESSAGE, true},
-    {HOLDFAST_RETRY, 1, 0, false},
-    {HOLDFAST_RETRY, 2, 0, true},
+    {VERDICT_ACK, 1, 0, false},
+    {VERDICT_ACK, 2, 0, false},
+    {VERDICT_ACK, 1, FAILURE_NO_MESSAGE, true},
+    {VERDICT_RETRY, 1, 0, false},
+    {VERDICT_RETRY, 2, 0, true},
+    {VERDICT_REQUEUE, 1, 0, false},
+    {VERDICT_REQUEUE, 2, 0, true},
+    {VERDICT_UNSEEN, 1, 0, true},
 };
 
 START_TEST(ack_reply_determines_whether_an_earlier_delivery_was_new)
@@ -75,7 +78,7 @@ END_TEST
 
 START_TEST(applied_retry_is_not_resent)
 {
-    add_in_state("a", UNACKED_SENT, HOLDFAST_RETRY);
+    add_in_state("a", UNACKED_SENT, VERDICT_RETRY);
     unacked_set_requeue_sent(&h);
     deliver("a", 2);
     ck_assert_uint_eq(h.count[UNACKED_SETTLED], 0);
@@ -85,22 +88,11 @@ END_TEST
 
 START_TEST(unconfirmed_verdicts_are_resent_before_newer_verdicts)
 {
-    add_in_state("a", UNACKED_SENT, HOLDFAST_ACK);
-    add_in_state("b", UNACKED_SETTLED, HOLDFAST_ACK);
+    add_in_state("a", UNACKED_SENT, VERDICT_ACK);
+    add_in_state("b", UNACKED_SETTLED, VERDICT_ACK);
     unacked_set_requeue_sent(&h);
     ck_assert_uint_eq(h.count[UNACKED_SETTLED], 2);
     ck_assert_str_eq(unacked_set_first(&h, UNACKED_SETTLED)->id, "a");
-}
-END_TEST
-
-START_TEST(withdrawn_message_is_removed_unless_it_is_being_handled)
-{
-    add_in_state("a", UNACKED_HANDLING, HOLDFAST_ACK);
-    deliver("b", 1);
-    unacked_set_withdraw(&h, "a");
-    unacked_set_withdraw(&h, "b");
-    ck_assert_uint_eq(h.count[UNACKED_HANDLING], 1);
-    ck_assert_uint_eq(h.count[UNACKED_WAITING], 0);
 }
 END_TEST
 
@@ -116,7 +108,6 @@ unacked_suite(void)
                         sizeof OVERTAKING / sizeof OVERTAKING[0]);
     tcase_add_test(c, applied_retry_is_not_resent);
     tcase_add_test(c, unconfirmed_verdicts_are_resent_before_newer_verdicts);
-    tcase_add_test(c, withdrawn_message_is_removed_unless_it_is_being_handled);
     suite_add_tcase(s, c);
     return s;
 }

@@ -1,19 +1,14 @@
 /* Reads queue credentials from the JSON or text output of 'queue create' and 'login
  * rotate'. */
-#ifndef HF_CLIENT_LOGINS_H
-#define HF_CLIENT_LOGINS_H
+#ifndef HF_CTL_TRANSPORT_LOGINS_H
+#define HF_CTL_TRANSPORT_LOGINS_H
 
-#include "base/json.h"
+#include "client/client.h"
 
 #define LOGIN_ROLES 3
 
 /* Returns "publisher", "subscriber" or "admin" for i from 0 to LOGIN_ROLES - 1. */
 const char *login_role(size_t i);
-
-struct client_login {
-    char username[129];
-    char password[129];
-};
 
 /* Reads a credentials file in either format into the empty buffer out, as a JSON
  * object. Returns ST_IO with errno set, or ST_INVALID if the format is not
@@ -24,10 +19,5 @@ enum status login_read_file(const char *path, struct bytes *out) MUST_USE;
  * 'login rotate', or an object with only a username and a password, which applies to
  * any role. */
 bool login_of_role(struct slice text, const char *role, struct client_login *ret_login);
-/* Writes the members that every login request has. */
-void login_put(struct json_writer *w,
-               const struct client_login *login,
-               const char *role,
-               bool is_copy);
 
 #endif

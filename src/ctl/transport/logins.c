@@ -1,5 +1,5 @@
 /* Parses credentials files. The text format is first converted to the JSON format. */
-#include "client/logins.h"
+#include "ctl/transport/logins.h"
 
 #include "base/file.h"
 #include "base/text.h"
@@ -51,18 +51,6 @@ login_of_role(struct slice text, const char *role, struct client_login *ret_logi
         *ret_login = login;
     explicit_bzero(&login, sizeof login);
     return is_valid;
-}
-
-void
-login_put(struct json_writer *w,
-          const struct client_login *login,
-          const char *role,
-          bool is_copy)
-{
-    json_put_string(w, "username", login->username);
-    json_put_string(w, "password", login->password);
-    json_put_string(w, "role", role);
-    json_put_string(w, "queuetype", is_copy ? "copy" : "distribute");
 }
 
 /* Returns the next token of a line and advances *rest. Returns an empty slice at the

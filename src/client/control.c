@@ -1,0 +1,266 @@
+/* Implements the login check of holdfast_connect() and the declarations.
+ *
+ * Each call opens its own control connection, sends at most one request and closes the
+ * connection. Applications declare their queues only at startup, so a permanent
+ * connection would be idle. Declarations are idempotent, which makes it safe to repeat
+ * one after a lost connection or a temporary error. */
+#include "client/control.h"
+
+#include "base/now.h"
+#include "base/text.h"
+#include "client/connection.h"
+
+#include <string.h>
+
+#define SPACES        " \t\n"
+#define NUMBER_DIGITS 18 /* A longer value might not fit in 64 bits. */
+#define SETTING_BYTES 64 /* The size limit of a setting's name, with its NUL. */
+
+struct control {
+    struct connection connection;
+    struct slice request; /* Empty if the login is the only request. */
+    bool is_sent;
+    uint64_t deadline_ms;
+    struct bytes differences; /* The JSON object of that name in the reply, or empty. */
+    struct holdfast_error error;
+};
+
+static struct control *
+control_of(struct connection *l)
+{
+    return CONTAINER_OF(l, struct control, connection);
+}
+
+static void
+fail_cb(struct connection *l, const struct holdfast_error *reason)
+{
+    control_of(l)->error = *reason;
+    l->is_over = true;
+}
+
+/* Enforces the deadline while connected. Otherwise the connection enforces it, because
+ * it can report why the attempts to connect have failed. */
+static uint64_t
+tick_cb(struct connection *l, uint64_t now_ms)
+{
+    struct control *c = control_of(l);
+    if (l->is_logged_in && c->request.size == 0)
+        l->is_over = true;
+    if (l->is_over || l->ws == NULL)
+        return CLIENT_NEVER;
+    if (now_ms >= c->deadline_ms) {
+        (void)client_fail(&c->error, HOLDFAST_TIMEOUT, "no reply for %g s",
+                          (double)l->client->options.connect_timeout_ms / 1000);
+        l->is_over = true;
+    }
+    return c->deadline_ms;
+}
+
+static void
+feed_cb(struct connection *l)
+{
+    struct control *c = control_of(l);
+    if (!c->is_sent)
+        connection_request(l, c->request);
+    c->is_sent = true;
+}
+
+static bool
+handle_frame_cb(struct connection *l, const struct fields *frame)
+{
+    struct control *c = control_of(l);
+    struct holdfast_error error;
+    struct fields result;
+    if (fields_find(frame, "status", JSON_STRING) == NULL)
+        return true;
+    int code = connection_read_refusal(frame, &error);
+    if (connection_is_retryable(code))
+        return false;
+    if (code != 0)
+        c->error = error;
+    const struct slice *raw = fields_find(frame, "result", JSON_OBJECT);
+    if (raw != NULL && fields_parse(&result, *raw))
+        raw = fields_find(&result, "differences", JSON_OBJECT);
+    if (raw != NULL && fields_parse(&result, *raw) && result.count > 0)
+        bytes_put_slice(&c->differences, *raw);
+    l->is_over = true;
+    return true;
+}
+
+static void
+lost_cb(struct connection *l, uint16_t close_code)
+{
+    (void)close_code;
+    control_of(l)->is_sent = false;
+}
+
+/* Sends c->request and waits for the outcome. The caller frees c->differences. */
+static int
+execute(struct holdfast *client, struct control *c)
+{
+    static const struct connection_role role = {
+        .tick_cb = tick_cb,
+        .feed_cb = feed_cb,
+        .handle_frame_cb = handle_frame_cb,
+        .lost_cb = lost_cb,
+        .fail_cb = fail_cb,
+    };
+    c->connection =
+        (struct connection){.client = client, .role = &role, .is_needed = true};
+    c->deadline_ms = now_monotonic_ms() + client->options.connect_timeout_ms;
+    client_lock(client);
+    int code = connection_start(&c->connection, NULL, &c->error);
+    client_unlock(client);
+    if (code == 0)
+        connection_join(&c->connection);
+    return c->error.code;
+}
+
+int
+control_check_login(struct holdfast *client, struct holdfast_error *error)
+{
+    struct control c = {.is_sent = false};
+    int code = execute(client, &c);
+    if (code == HOLDFAST_WRONG_LOGIN)
+        return client_fail(error, code,
+                           "the cluster rejected the access key %s: the key is "
+                           "unknown or has expired, or its secret is wrong",
+                           client->login.username);
+    return code != 0 ? client_fail(error, code, "%s", c.error.reason) : 0;
+}
+
+/* Writes one "NAME=VALUE" of `size` bytes as a JSON member. A value that consists of
+ * digits becomes a number. Returns false if the text has another form. */
+static bool
+put_setting(struct json_writer *w, const char *text, size_t size)
+{
+    char name[SETTING_BYTES] = "";
+    size_t name_size = strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789-");
+    if (name_size == 0 || name_size >= sizeof name || text[name_size] != '=')
+        return false;
+    memcpy(name, text, name_size);
+    const char *digits = text + name_size + 1;
+    struct slice value = slice_of(digits, size - name_size - 1);
+    if (!utf8_is_valid(value))
+        return false;
+    if (value.size > 0 && value.size <= NUMBER_DIGITS &&
+        strspn(digits, "0123456789") == value.size &&
+        (digits[0] != '0' || value.size == 1))
+        json_put_raw(w, name, value);
+    else
+        json_put_text(w, name, value);
+    return true;
+}
+
+static int
+put_settings(struct json_writer *w, const char *settings, struct holdfast_error *error)
+{
+    const char *at = settings != NULL ? settings : "";
+    json_object_begin(w, "settings");
+    /* Bounded by the length of the settings. */
+    for (at += strspn(at, SPACES); *at != '\0'; at += strspn(at, SPACES)) {
+        size_t size = strcspn(at, SPACES);
+        if (!put_setting(w, at, size))
+            return client_fail(error, HOLDFAST_INVALID,
+                               "the setting '%.*s' must have the form NAME=VALUE",
+                               (int)size, at);
+        at += size;
+    }
+    json_object_end(w);
+    return 0;
+}
+
+static int
+make_declaration(const char *noun,
+                 const char *name,
+                 const struct holdfast_subscription *s,
+                 struct bytes *out,
+                 struct holdfast_error *error)
+{
+    const struct holdfast_attribute members[] = {{"name", name},
+                                                 {"topic", s->topic},
+                                                 {"kinds", s->kinds},
+                                                 {"prefix", s->prefix}};
+    struct json_writer w;
+    struct bytes cmd = {0};
+    bytes_printf(&cmd, "%s declare", noun);
+    json_write_begin(&w, out);
+    json_object_begin(&w, NULL);
+    json_put_text(&w, "cmd", slice_of(cmd.data, cmd.size));
+    bytes_fini(&cmd);
+    for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
+        if (members[i].value == NULL)
+            continue;
+        if (!utf8_is_valid(slice_from_text(members[i].value)))
+            return client_fail(error, HOLDFAST_INVALID, "%s must be UTF-8 text",
+                               members[i].name);
+        json_put_string(&w, members[i].name, members[i].value);
+    }
+    int code = put_settings(&w, s->settings, error);
+    json_object_end(&w);
+    return code;
+}
+
+/* Declares a queue, a topic or a subscription. The first two use only s->settings. */
+static int
+declare(struct holdfast *client,
+        const char *noun,
+        const char *name,
+        const struct holdfast_subscription *s,
+        struct holdfast_error *error)
+{
+    struct bytes request = {0};
+    struct control c = {.is_sent = false};
+    int code = client_check_queue(name != NULL ? name : "", error);
+    if (code == 0)
+        code = make_declaration(noun, name, s, &request, error);
+    c.request = slice_of(request.data, request.size);
+    if (code == 0 && execute(client, &c) != 0)
+        code = client_fail(error, c.error.code, "cannot declare the %s %s: %s", noun,
+                           name, c.error.reason);
+    if (code == 0) {
+        client_lock(client);
+        client_note_declared(client, name);
+        client_unlock(client);
+    }
+    if (c.differences.size > 0)
+        client_log(
+            client, HOLDFAST_WARNING,
+            "the %s %s already exists and was not changed. These settings differ "
+            "from the declaration: %.*s",
+            noun, name, (int)c.differences.size, (const char *)c.differences.data);
+    bytes_fini(&c.differences);
+    bytes_fini(&request);
+    return code;
+}
+
+int
+holdfast_declare_queue(struct holdfast *client,
+                       const char *name,
+                       const char *settings,
+                       struct holdfast_error *error)
+{
+    const struct holdfast_subscription s = {.settings = settings};
+    return declare(client, "queue", name, &s, error);
+}
+
+int
+holdfast_declare_topic(struct holdfast *client,
+                       const char *name,
+                       const char *settings,
+                       struct holdfast_error *error)
+{
+    const struct holdfast_subscription s = {.settings = settings};
+    return declare(client, "topic", name, &s, error);
+}
+
+int
+holdfast_declare_subscription(struct holdfast *client,
+                              const char *name,
+                              const struct holdfast_subscription *subscription,
+                              struct holdfast_error *error)
+{
+    if (subscription == NULL || subscription->topic == NULL)
+        return client_fail(error, HOLDFAST_INVALID, "a subscription requires a topic");
+    return declare(client, "subscription", name, subscription, error);
+}

@@ -1,0 +1,12 @@
+/* Sends requests that do not belong to one queue, on a control connection. */
+#ifndef HF_CLIENT_CONTROL_H
+#define HF_CLIENT_CONTROL_H
+
+#include "client/client.h"
+
+/* Logs in on a control connection to verify the address, the certificate and the access
+ * key. Retries for up to connect_timeout_ms. Returns 0 or an error code. Call it
+ * without the lock. */
+int control_check_login(struct holdfast *client, struct holdfast_error *error);
+
+#endif
