@@ -115,6 +115,9 @@ test("holdfastctl works with the variables that local-cluster env prints", () =>
   const run = (...args) => JSON.parse(execFileSync("sh", ["-c", `${cluster.run("env")}\nexec "$0" --json "$@"`, program("ctl", "holdfastctl"), ...args]));
   assert.equal(run("queue", "declare", "from-shell").created, true);
   assert.equal(run("queue", "show", "from-shell").queue, "from-shell");
+  const { id } = run("pub", "--queue", "from-shell", "hello");
+  assert.equal(run("msg", "list", "--queue", "from-shell").messages[0].id, id);
+  assert.equal(run("sub", "--queue", "from-shell", "--count", "1").body, "hello");
   assert.equal(run("cluster", "members").members.length, 3);
 });
 

@@ -196,6 +196,7 @@ function calls() {
     ["queue pause", ["second"]], ["queue resume", ["second"]],
     ["login list", ["--queue", "demo"]], ["login rotate", ["subscriber", "--queue", "second", "--yes"]], ["queue delete", ["second", "--yes"]],
     ["topic create", ["t"]], ["topic list"], ["topic show", ["t"]], ["topic set", ["t", "archive-days=1"]], ["subscription create", ["s", "--topic", "t"]],
+    ["queue declare", ["demo"]], ["queue explain", ["demo"]], ["topic declare", ["t"]], ["subscription declare", ["s", "--topic", "t"]],
     ["subscription list"], ["subscription set", ["s", "--kinds", "a"]], ...["show", "pause", "resume"].map((verb) => [`subscription ${verb}`, ["s"]]),
     ["replay start", ["--subscription", "s", "--from", "1h ago"]], ["replay list"], ...["show", "watch", "cancel"].map((verb) => [`replay ${verb}`, [id], EXIT.notFound]),
     ["archive status"], ["archive verify"], ["archive find", ["t"]], ["archive drop", ["0000000099-00000000000000000000.seg", "--yes"], EXIT.notFound],
