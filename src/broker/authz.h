@@ -2,8 +2,8 @@
  *
  * A client that logged in with an access key has that key's permissions while its
  * secret is valid. An administrator's key is checked again for every request. The
- * requests of publishers and subscribers are not checked. Instead, authz_enforce() closes
- * their connections when the key no longer allows their role.
+ * requests of publishers and subscribers are not checked. Instead, authz_enforce()
+ * closes their connections when the key no longer allows their role.
  *
  * An administrator that logged in with queue credentials may publish to, inspect and
  * manage only that queue. */
@@ -43,9 +43,9 @@ authz_allow(const struct broker *b, const struct client *c, enum admin_command c
  * ACCESS_TO_SEE for an administrator. Queue credentials belong to one role, so they
  * always allow it. */
 bool authz_allow_role(const struct broker *b, const struct client *c);
-/* Closes a logged-in publisher or subscriber if its access key no longer allows its role.
- * If the client's secret is valid only for a limited time, schedules another check for
- * the end of that time. Does nothing for other clients. */
+/* Closes a logged-in publisher or subscriber if its access key no longer allows its
+ * role. If the client's secret is valid only for a limited time, schedules another
+ * check for the end of that time. Does nothing for other clients. */
 void authz_enforce(struct broker *b, struct client *c);
 /* Calls authz_enforce() for every client that logged in with this access key. Call it
  * after the key was changed or deleted. The time is linear in the number of clients. */

@@ -219,8 +219,8 @@ struct client {
     enum queue_type type;
     enum login_role role;
     bool is_link;
-    bool
-        is_extended; /* True if the client uses the WebSocket protocol's extended mode. */
+    /* True if the client uses the WebSocket protocol's extended mode. */
+    bool is_extended;
     bool is_timed_out; /* See signal.is_timed_out. */
     bool is_paused;    /* True while deliveries to the client's gateway are paused. */
 };

@@ -23,8 +23,8 @@ void consumer_new_saved(struct leader_queue *lq, struct session *x);
 /* Returns the highest capacity (limit on unacked messages) that a subscriber may
  * request. */
 uint64_t session_max_capacity(const struct queue *q);
-/* Returns true if the subscriber may request this capacity. Only a subscriber in extended
- * mode may request 0. */
+/* Returns true if the subscriber may request this capacity. Only a subscriber in
+ * extended mode may request 0. */
 bool session_allows_capacity(const struct client *c, uint32_t capacity);
 /* Opens a session for the client, last in the consumer order. Does not dispatch,
  * because the login reply must be posted first. */
@@ -43,9 +43,9 @@ session_find_saved(struct broker *b, struct leader_queue *lq, const struct uuid 
  * the session still has a connection, starts a keepalive check of that connection, so
  * that a dead one is closed and the next attempt to resume can succeed. */
 void session_probe(struct broker *b, struct leader_queue *lq, const struct uuid *id);
-/* Resumes a saved session on the client c, and gives it a new session id and capacity. If is_replay is true, unacked messages that were
- * already sent are sent again. This function sends no messages itself, because the
- * login reply must be queued first. */
+/* Resumes a saved session on the client c, and gives it a new session id and capacity.
+ * If is_replay is true, unacked messages that were already sent are sent again. This
+ * function sends no messages itself, because the login reply must be queued first. */
 void session_continue(struct broker *b,
                       struct client *c,
                       struct consumer *consumer,
@@ -69,8 +69,8 @@ void session_finish(struct broker *b, struct consumer *consumer);
 /* Handles the session of a client that has disconnected. The session is saved for a
  * resume if it has unacked messages, or if it has received a message and fewer than
  * max-tasks sessions are saved. Otherwise it ends. If the client exceeded its consumer
- * timeout, the session is saved as already expired, so that its messages are treated like
- * those of any other lost consumer. */
+ * timeout, the session is saved as already expired, so that its messages are treated
+ * like those of any other lost consumer. */
 void session_drop(struct broker *b, struct client *c);
 /* Ends expired saved sessions, up to TICK_RELEASES_MAX per iteration. The caller must
  * call dispatch(). */

@@ -118,11 +118,12 @@ bool options_read(struct options *o,
                   char ret_error[OPTIONS_ERROR_BYTES]) MUST_USE;
 
 /* Returns the length of the first term in the value of --filter. A single comma ends a
- * term. Two commas stand for one comma within a term, which a message key may contain. */
+ * term. Two commas stand for one comma within a term, which a message key may
+ * contain. */
 size_t option_term_size(const char *terms);
-/* Copies the first term of `terms` to ret_term as a C string, with one comma for each pair
- * of commas. ret_term must have space for the term, and may equal `terms`. Returns the
- * address of the next term, or NULL if this was the last one. */
+/* Copies the first term of `terms` to ret_term as a C string, with one comma for each
+ * pair of commas. ret_term must have space for the term, and may equal `terms`. Returns
+ * the address of the next term, or NULL if this was the last one. */
 const char *option_read_term(const char *terms, char *ret_term);
 
 /* Writes a message to ret_error. Always returns false. */

@@ -97,8 +97,8 @@ struct conn {
     /* The time at which the unanswered liveness probe was sent, or 0 if there is
      * none. */
     uint64_t probed_ms;
-    /* The time from which the client's silence counts towards its consumer timeout, as of
-     * the last check. */
+    /* The time from which the client's silence counts towards its consumer timeout, as
+     * of the last check. */
     uint64_t silent_since_ms;
     /* The time of the next check of the consumer timeout, or 0 if the connection has no
      * such timeout. */

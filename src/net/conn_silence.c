@@ -1,13 +1,13 @@
 /* Closes the connection of a consumer that has sent nothing for its timeout
  * (stream.consumer_timeout_secs), so that other consumers get its messages.
  *
- * A timer checks the connection several times per timeout, so reading input costs nothing
- * extra. Each check asks the kernel when the socket last received data. A heartbeat
- * therefore counts even if this thread has not read it yet.
+ * A timer checks the connection several times per timeout, so reading input costs
+ * nothing extra. Each check asks the kernel when the socket last received data. A
+ * heartbeat therefore counts even if this thread has not read it yet.
  *
- * The client is not blamed for two kinds of delay. While the node has paused reading for
- * its own reasons, the client may be unable to send. If a check runs late, the node's
- * process or machine was suspended, and may have been unable to receive. */
+ * The client is not blamed for two kinds of delay. While the node has paused reading
+ * for its own reasons, the client may be unable to send. If a check runs late, the
+ * node's process or machine was suspended, and may have been unable to receive. */
 #include "net/conn_steps.h"
 
 #include "base/log.h"

@@ -1,7 +1,7 @@
 /* Simulated subscribers. They ack or nack messages after a delay or never, change their
- * capacity, log out, disconnect, resume (sometimes too late) and abandon sessions. Those
- * in extended mode also use capacity 0, return messages unseen, and exceed their consumer
- * timeout.
+ * capacity, log out, disconnect, resume (sometimes too late) and abandon sessions.
+ * Those in extended mode also use capacity 0, return messages unseen, and exceed their
+ * consumer timeout.
  *
  * After publishing has stopped, each subscriber starts a new session, so that it knows
  * all its in-flight messages, and acks everything. */

@@ -152,8 +152,8 @@ decoded_size(struct slice base64)
     return size * 3 / 4;
 }
 
-/* Reads the body in its stored form, and adds its decoded size to *counted_bytes. Returns
- * false if out of memory. */
+/* Reads the body in its stored form, and adds its decoded size to *counted_bytes.
+ * Returns false if out of memory. */
 static bool
 read_body(struct request_parser *p,
           const struct json_member *m,
