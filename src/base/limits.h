@@ -164,6 +164,9 @@
 /* How long clients wait for a new leader during a failover. It is also how long a
  * leader waits for an unreachable follower that has clients connected to it. */
 #define LIMIT_FAILOVER_WAIT_MS 10000
+/* Without max-deliveries, a message is dead-lettered when this many consumers in extended mode
+ * were lost while they had no other message. */
+#define LIMIT_SOLO_LOSSES      3
 #ifndef LIMIT_BODY_REF_BYTES /* The simulator uses smaller values. */
 /* If a follower forwarded a message body of at least this size to the leader, the
  * leader does not replicate the body back to that follower. */

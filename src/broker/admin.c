@@ -5,6 +5,7 @@
 #include "broker/admin.h"
 
 #include "base/mem.h"
+#include "broker/ack_timeout.h"
 #include "broker/admin_read.h"
 #include "broker/audit.h"
 #include "broker/authz.h"
@@ -59,14 +60,14 @@ void
 admin_notify(struct broker *b,
              struct client *c,
              const struct uuid *id,
-             bool is_moved,
+             enum revocation_cause cause,
              uint64_t required_batch)
 {
     struct revocation *notification = mem_calloc(1, sizeof *notification);
     notification->rpc.conn = c->id;
     notification->rpc.kind = RPC_REVOCATION;
     notification->id = *id;
-    notification->is_moved = is_moved;
+    notification->cause = cause;
     outbox_post(b, c, &notification->rpc, required_batch);
 }
 
@@ -144,7 +145,9 @@ admin_revoke(struct broker *b,
         consumer_message_leaves(consumer, m);
     uint64_t required_batch = remove_message(b, lq, m, command);
     if (knows != NULL)
-        admin_notify(b, knows, &id, command == ADMIN_MOVETODLQ, required_batch);
+        admin_notify(b, knows, &id,
+                     command == ADMIN_MOVETODLQ ? REVOKED_MOVED : REVOKED_DELETED,
+                     required_batch);
     if (consumer != NULL)
         consumer_update(b, consumer);
     return required_batch;
@@ -220,6 +223,7 @@ admin_settings_changed(struct broker *b, struct leader_queue *lq)
     notifications_schedule(b, lq);
     sessions_schedule(b, lq);
     dispatch_settings_changed(b, lq);
+    ack_timeouts_reschedule(b, lq);
 }
 
 static void

@@ -30,12 +30,11 @@ uint64_t admin_revoke(struct broker *b,
 /* Returns the connected client that has been sent the unacked message m, on its current
  * connection or before it resumed its session. Returns NULL if there is none. */
 struct client *admin_find_receiver(const struct message *m);
-/* Sends a revocation, which informs the client that its unacked message was deleted or,
- * if is_moved is true, dead-lettered. */
+/* Sends a revocation, which informs the client that its unacked message is no longer in flight to it. */
 void admin_notify(struct broker *b,
                   struct client *c,
                   const struct uuid *id,
-                  bool is_moved,
+                  enum revocation_cause cause,
                   uint64_t required_batch);
 /* Dead-letters the queue's messages that have corrupt bodies. A new leader calls this
  * before it handles any request. */

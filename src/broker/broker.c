@@ -7,6 +7,7 @@
 #include "broker/broker.h"
 
 #include "base/mem.h"
+#include "broker/ack_timeout.h"
 #include "broker/admin.h"
 #include "broker/api.h"
 #include "broker/audit.h"
@@ -202,6 +203,13 @@ fire(struct broker *b, struct timer *timer)
     case TIMER_LEASES:
         leases_expire(b, timer->owner);
         dispatch(b, timer->owner);
+        break;
+    case TIMER_ACKS:
+        ack_timeouts_expire(b, timer->owner);
+        dispatch(b, timer->owner);
+        break;
+    case TIMER_RESTRICTION:
+        consumer_restriction_expired(b, timer->owner);
         break;
     case TIMER_PURGE:
         purge_step(b, timer->owner);

@@ -178,7 +178,8 @@ purge_one(struct broker *b, struct leader_queue *lq, struct message *m)
         consumer_message_leaves(consumer, m);
     message_remove(b->state, m);
     if (c != NULL)
-        admin_notify(b, c, &id, false, is_durable ? batch_open_number(b) : BATCH_NONE);
+        admin_notify(b, c, &id, REVOKED_DELETED,
+                     is_durable ? batch_open_number(b) : BATCH_NONE);
 }
 
 static void

@@ -73,6 +73,12 @@ check_consumer(const struct leader_queue *lq, const struct session *x)
         return "ready_consumers does not match the consumers that are ready";
     if (tree_is_linked(&consumer->in_saved) != (x->is_saved && !consumer->is_awaited))
         return "the saved tree does not match the saved sessions";
+    if (heap_is_linked(&consumer->restriction_end.node) !=
+        (consumer->restriction != RESTRICTION_NONE))
+        return "a consumer's timer does not match its restriction";
+    if (x->unacked_count > 0 && lq->queue->settings[SETTING_ACK_TIMEOUT_SECS] > 0 &&
+        !heap_is_linked(&lq->timers[TIMER_ACKS].node))
+        return "messages are unacked but the timer for their timeout is not set";
     return check_emission(consumer);
 }
 

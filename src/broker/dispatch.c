@@ -5,11 +5,13 @@
 #include "broker/dispatch.h"
 
 #include "base/mem.h"
+#include "broker/ack_timeout.h"
 #include "broker/api.h"
 #include "broker/client.h"
 #include "broker/delay.h"
 #include "broker/expiry.h"
 #include "broker/internal.h"
+#include "broker/isolation.h"
 #include "broker/message_history.h"
 #include "broker/outbox.h"
 #include "broker/settle.h"
@@ -74,7 +76,8 @@ counts_deliveries(const struct message *m)
         return true;
     for (unsigned i = 0; m->history != NULL && i < m->history->count; i++) {
         uint8_t kind = m->history->events[i].kind;
-        if (kind == MSG_HISTORY_RELEASED || kind == MSG_HISTORY_DETACHED)
+        if (kind == MSG_HISTORY_RELEASED || kind == MSG_HISTORY_DETACHED ||
+            kind == MSG_HISTORY_TIMED_OUT)
             return true;
     }
     return false;
@@ -122,7 +125,8 @@ next_in_flight(const struct consumer *consumer, const struct message *m)
 static void
 emit_all(struct broker *b, struct consumer *consumer)
 {
-    while (consumer->next_emit != NULL && may_emit(consumer->client)) {
+    while (consumer->next_emit != NULL && may_emit(consumer->client) &&
+           consumer->restriction != RESTRICTION_DRAINING) {
         struct message *m = consumer->next_emit;
         consumer->next_emit = next_in_flight(consumer, m);
         if (consumer->is_replay || !m->was_sent)
@@ -138,6 +142,9 @@ static bool
 wants_more(const struct consumer *consumer)
 {
     const struct session *x = consumer->session;
+    if (consumer->restriction != RESTRICTION_NONE ||
+        (consumer->stalls > 0 && x->unacked_count > 0))
+        return false;
     return x->unacked_count < x->capacity &&
            (!x->is_link || consumer->client->delivered < consumer->credit.limit);
 }
@@ -166,6 +173,9 @@ end_drain(struct broker *b, struct consumer *consumer)
 void
 consumer_update(struct broker *b, struct consumer *consumer)
 {
+    if (consumer->restriction == RESTRICTION_DRAINING ||
+        consumer->restriction == RESTRICTION_SOLO)
+        isolation_update(b, consumer);
     if (consumer->client != NULL)
         emit_all(b, consumer);
     if (list_is_linked(&consumer->in_draining) && !wants_more(consumer))
@@ -179,20 +189,76 @@ consumer_update(struct broker *b, struct consumer *consumer)
         tree_remove(&consumer->lq->ready_consumers, &consumer->in_ready);
 }
 
-/* Changes the consumer's place in the order in which consumers are served. The caller must
- * call consumer_update(). */
+/* Removes the consumer from the ready consumers, so that the values by which they are sorted can
+ * change. The caller must call consumer_update(). */
 static void
-set_turn(struct consumer *consumer, uint64_t seq)
+unlink_ready(struct consumer *consumer)
 {
     if (tree_is_linked(&consumer->in_ready))
         tree_remove(&consumer->lq->ready_consumers, &consumer->in_ready);
-    consumer->round_robin_seq = seq;
+}
+
+void
+consumer_set_stalls(struct consumer *consumer, uint8_t stalls)
+{
+    unlink_ready(consumer);
+    consumer->stalls = stalls;
+}
+
+static void
+start_ack_timeout(struct broker *b, struct leader_queue *lq, struct message *m)
+{
+    m->delivered_ms = b->clock.time_ms;
+    if (lq->queue->settings[SETTING_ACK_TIMEOUT_SECS] > 0)
+        ack_timeout_start(b, lq);
+}
+
+void
+consumer_unrestrict(struct broker *b, struct consumer *consumer)
+{
+    /* The time for which a suspect was held back does not count towards its ack timeout. */
+    if (consumer->restriction == RESTRICTION_DRAINING && consumer->next_emit != NULL)
+        start_ack_timeout(b, consumer->lq, consumer->next_emit);
+    consumer->restriction = RESTRICTION_NONE;
+    timer_cancel(b, &consumer->restriction_end);
+}
+
+void
+consumer_restrict(struct broker *b,
+                  struct consumer *consumer,
+                  enum restriction restriction,
+                  uint64_t until_ms)
+{
+    consumer_unrestrict(b, consumer);
+    consumer->restriction = restriction;
+    timer_set(b, &consumer->restriction_end, until_ms);
+}
+
+void
+consumer_restriction_expired(struct broker *b, struct consumer *consumer)
+{
+    consumer_unrestrict(b, consumer);
+    consumer_update(b, consumer);
+    dispatch(b, consumer->lq);
 }
 
 void
 consumer_move_back(struct consumer *consumer)
 {
-    set_turn(consumer, ++consumer->lq->round_robin_seq);
+    unlink_ready(consumer);
+    consumer->round_robin_seq = ++consumer->lq->round_robin_seq;
+}
+
+void
+dispatch_pause(struct broker *b, struct leader_queue *lq)
+{
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
+         n = tree_next(n)) {
+        struct consumer *consumer =
+            consumer_of(CONTAINER_OF(n, struct session, in_session_order));
+        isolation_cancel(b, consumer);
+        consumer_update(b, consumer);
+    }
 }
 
 void
@@ -206,7 +272,8 @@ dispatch_settings_changed(struct broker *b, struct leader_queue *lq)
             consumer_of(CONTAINER_OF(n, struct session, in_session_order));
         if (consumer->session->is_link || consumer->round_robin_seq == 0)
             continue;
-        set_turn(consumer, 0);
+        unlink_ready(consumer);
+        consumer->round_robin_seq = 0;
         consumer_update(b, consumer);
     }
 }
@@ -243,6 +310,7 @@ assign(struct broker *b,
         }
     }
     m->is_unseen = true;
+    start_ack_timeout(b, lq, m);
     lq->queue->totals.delivered++;
     lq->queue->totals.redelivered += m->deliveries > 1;
     /* A consumer is ready only when it has no unsent messages. */
@@ -286,6 +354,8 @@ deliver_next(struct broker *b, struct leader_queue *lq, struct message *m)
     }
     lq->prefers_polls = true;
     struct consumer *consumer = CONTAINER_OF(first, struct consumer, in_ready);
+    if (m->delivery.shared_losses > 0 || m->delivery.solo_losses > 0)
+        consumer = isolation_select(b, consumer, m);
     if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN ||
         (consumer->session->is_link && lq->ready_consumers.count > 1))
         consumer_move_back(consumer);

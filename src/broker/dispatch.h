@@ -17,6 +17,16 @@ struct client;
 struct leader_queue;
 struct consumer;
 
+/* The reason for which a connected consumer temporarily gets no new messages. */
+enum restriction {
+    RESTRICTION_NONE,
+    /* A suspect is assigned to the consumer, and is held back until the consumer has settled its
+     * other messages (broker/isolation.h). */
+    RESTRICTION_DRAINING,
+    RESTRICTION_SOLO,      /* The consumer's only message is a suspect. */
+    RESTRICTION_SUSPENDED, /* The consumer has stalled (broker/ack_timeout.h). */
+};
+
 /* Assigns ready messages to consumers and long polls, up to the limit of this
  * iteration. */
 void dispatch(struct broker *b, struct leader_queue *lq);
@@ -31,6 +41,22 @@ void consumer_update(struct broker *b, struct consumer *consumer);
 /* Moves the consumer behind the other consumers in the order in which they are served. The
  * caller must call consumer_update(). */
 void consumer_move_back(struct consumer *consumer);
+/* Sets the number of the consumer's stalls (broker/ack_timeout.h). The caller must call
+ * consumer_update(). */
+void consumer_set_stalls(struct consumer *consumer, uint8_t stalls);
+/* Stops new assignments to a connected consumer until the cluster time until_ms, and replaces
+ * any earlier restriction. The caller must call consumer_update(). */
+void consumer_restrict(struct broker *b,
+                       struct consumer *consumer,
+                       enum restriction restriction,
+                       uint64_t until_ms);
+/* Ends the consumer's restriction, if it has one. The caller must call consumer_update(). */
+void consumer_unrestrict(struct broker *b, struct consumer *consumer);
+/* Ends a restriction whose time is over, and dispatches the consumer's queue. */
+void consumer_restriction_expired(struct broker *b, struct consumer *consumer);
+/* Returns the suspects that are held back (broker/isolation.h) to the ready queue, so that they
+ * are not sent. Call it when the queue is paused. */
+void dispatch_pause(struct broker *b, struct leader_queue *lq);
 /* Restores the login order of WebSocket consumers unless the queue's dispatch is round-robin.
  * Call it after the queue's settings have changed. */
 void dispatch_settings_changed(struct broker *b, struct leader_queue *lq);

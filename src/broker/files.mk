@@ -2,6 +2,7 @@
 noinst_LIBRARIES += src/broker/libbroker.a
 src_broker_libbroker_a_SOURCES = \
 	src/broker/access.c src/broker/access.h \
+	src/broker/ack_timeout.c src/broker/ack_timeout.h \
 	src/broker/admin.c src/broker/admin.h \
 	src/broker/admin_read.c src/broker/admin_read.h \
 	src/broker/api.c src/broker/api.h \
@@ -34,6 +35,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/gateways.h \
 	src/broker/internal.h \
 	src/broker/leader_queue.c src/broker/leader_queue.h \
+	src/broker/isolation.c src/broker/isolation.h \
 	src/broker/lease.c src/broker/lease.h \
 	src/broker/link.c src/broker/link.h \
 	src/broker/login.c src/broker/login.h \

@@ -27,6 +27,7 @@
 #include "broker/batch.h"
 #include "broker/broker.h"
 #include "broker/clock.h"
+#include "broker/dispatch.h"
 #include "broker/events.h"
 #include "broker/pager.h"
 #include "broker/parked.h"
@@ -64,12 +65,14 @@ struct leader_queue {
     struct list clients;          /* All clients of this queue, in any phase. */
     struct list copy_subscribers; /* Logged-in copy subscribers. */
     /* The consumers that can accept a message, in the order in which they are served:
-     * by consumer.round_robin_seq, and then by session number. */
+     * stalled consumers last, then by consumer.round_robin_seq, and then by session number. */
     struct tree ready_consumers;
     struct list draining; /* AMQP links with a drain in progress. */
     /* A counter for serving consumers round-robin. A consumer that gets the next value as its
      * consumer.round_robin_seq moves behind the other consumers. */
     uint64_t round_robin_seq;
+    /* When the current round of isolation began (broker/isolation.h), or 0. */
+    uint64_t isolation_round_ms;
     uint64_t used_ms; /* When the queue last had a client, request or message. */
     /* The consumers whose disconnected sessions are saved for a resume, ordered by
      * expiry. */
@@ -155,6 +158,14 @@ struct consumer {
     /* True while the session is retained for its gateway to reattach it
      * (broker_await_gateways()). It is then not in lq->saved. */
     bool is_awaited;
+    /* True if the session's last client under this leader used the extended mode. */
+    bool is_extended;
+    /* How often the consumer has stalled since it last responded (broker/ack_timeout.h). */
+    uint8_t stalls;
+    enum restriction restriction;
+    struct timer restriction_end; /* Runs exactly while the consumer is restricted. */
+    uint64_t settled_ms;      /* When the consumer last sent an ack or nack, or 0. */
+    uint64_t timed_out_ms;    /* When one of its messages last timed out, or 0. */
     uint64_t round_robin_seq; /* See leader_queue.round_robin_seq. */
     /* These fields are zero except for AMQP links (broker/link.h). */
     bool is_presettled;

@@ -2,6 +2,7 @@
 #include "broker/leader_queue.h"
 
 #include "base/mem.h"
+#include "broker/ack_timeout.h"
 #include "broker/api.h"
 #include "broker/audit.h"
 #include "broker/backlog_expiry.h"
@@ -22,6 +23,8 @@ compare_ready(const struct tree_node *a, const struct tree_node *b)
 {
     const struct consumer *x = CONTAINER_OF(a, struct consumer, in_ready);
     const struct consumer *y = CONTAINER_OF(b, struct consumer, in_ready);
+    if ((x->stalls > 0) != (y->stalls > 0))
+        return x->stalls > 0 ? 1 : -1;
     if (x->round_robin_seq != y->round_robin_seq)
         return x->round_robin_seq < y->round_robin_seq ? -1 : 1;
     return (x->session->number > y->session->number) -
@@ -82,6 +85,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     delays_begin(b, lq);
     sessions_schedule(b, lq);
     leases_schedule(b, lq);
+    ack_timeouts_begin(b, lq);
     notifications_schedule(b, lq);
     expiry_schedule(b, lq);
     producers_begin(b, lq);
@@ -109,6 +113,8 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
          n = tree_next(n)) {
         struct session *x = CONTAINER_OF(n, struct session, in_session_order);
+        if (consumer_of(x) != NULL)
+            timer_cancel(b, &consumer_of(x)->restriction_end);
         mem_free(x->leader);
         x->leader = NULL;
     }

@@ -113,6 +113,21 @@ requeue_released(struct broker *b, struct message *m, uint64_t ready_ms)
     return return_one(b, m, &back);
 }
 
+uint64_t
+requeue_failed(struct broker *b,
+               struct message *m,
+               enum return_cause cause,
+               uint8_t kind)
+{
+    struct record_return back = {
+        .id = m->id,
+        .order = m->queue->next_order,
+        .cause = (uint8_t)cause,
+        .history_kind = kind,
+    };
+    return return_one(b, m, &back);
+}
+
 /* --- Leases --- */
 
 static void

@@ -45,5 +45,12 @@ uint64_t requeue_interrupted(struct broker *b, struct message *m);
  * the batch that the reply must wait for. m may be freed. The caller must call
  * dispatch(). */
 uint64_t requeue_released(struct broker *b, struct message *m, uint64_t ready_ms);
+/* Requeues or dead-letters an unacked message that its consumer has not returned itself. `kind`
+ * is the enum msg_history_kind that explains why. Returns the batch that output about the
+ * message must wait for. m may be freed. The caller must call dispatch(). */
+uint64_t requeue_failed(struct broker *b,
+                        struct message *m,
+                        enum return_cause cause,
+                        uint8_t kind);
 
 #endif

@@ -291,6 +291,8 @@ broker_pause_queue(struct broker *b, const struct queue *q, bool is_paused)
     if (q->is_paused == is_paused)
         return;
     operate_apply(b, &record);
+    if (is_paused)
+        dispatch_pause(b, leader_queue_of(q));
     dispatch(b, leader_queue_of(q));
 }
 

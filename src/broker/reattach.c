@@ -17,6 +17,7 @@
 #include "broker/client.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
+#include "broker/isolation.h"
 #include "broker/lease.h"
 #include "broker/outbox.h"
 #include "broker/producer.h"
@@ -78,7 +79,7 @@ may_have_message(const struct queue *q, const struct uuid *id)
 }
 
 /* Notifies the client that a message that it has received is no longer assigned to it.
- * If the message still exists, it was dead-lettered rather than deleted, and may have
+ * If the message still exists, it has timed out, or it was dead-lettered and may have
  * been redriven since. The notification cannot wait for the disk, so a message that may
  * be paged out counts as existing. */
 static void
@@ -88,7 +89,12 @@ send_revocation(struct broker *b, struct client *c, const struct uuid *id)
     const struct queue *target = queue_dead_target(b->state, q);
     bool is_moved =
         may_have_message(q, id) || (target != NULL && may_have_message(target, id));
-    admin_notify(b, c, id, is_moved, BATCH_NONE);
+    enum revocation_cause cause = is_moved ? REVOKED_MOVED : REVOKED_DELETED;
+    const struct message *m = queue_message(q, id);
+    if (q->settings[SETTING_ACK_TIMEOUT_SECS] > 0 && may_have_message(q, id) &&
+        (m == NULL || m->state != MESSAGE_DEAD))
+        cause = REVOKED_TIMED_OUT;
+    admin_notify(b, c, id, cause, BATCH_NONE);
 }
 
 static void
@@ -147,6 +153,7 @@ attach_session(struct broker *b,
     }
     mark_sent(b, c, a);
     continue_emitting(b, consumer);
+    isolation_restore(b, consumer);
     consumer_update(b, consumer);
     /* Dispatch later, because consumers that come earlier in the delivery order may
      * still be reattaching. */

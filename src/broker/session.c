@@ -8,9 +8,11 @@
 
 #include "base/mem.h"
 #include "broker/internal.h"
+#include "broker/isolation.h"
 #include "broker/lease.h"
 #include "broker/outbox.h"
 #include "broker/timer.h"
+#include "queue/message_history.h"
 
 #include <assert.h>
 
@@ -21,6 +23,8 @@ consumer_new(struct leader_queue *lq, struct session *x)
     struct consumer *consumer = mem_calloc(1, sizeof *consumer);
     consumer->session = x;
     consumer->lq = lq;
+    consumer->restriction_end =
+        (struct timer){.kind = TIMER_RESTRICTION, .owner = consumer};
     x->leader = consumer;
     return consumer;
 }
@@ -66,6 +70,7 @@ session_begin(struct broker *b, struct client *c, uint32_t capacity)
                       &fields);
     struct consumer *consumer = consumer_new(lq, x);
     consumer->client = c;
+    consumer->is_extended = c->is_extended;
     consumer->assign_batch = batch_open_number(b);
     c->consumer = consumer;
 }
@@ -156,12 +161,14 @@ session_continue(struct broker *b,
     consumer->is_resumed_here = true;
     consumer->is_replay = is_replay;
     consumer->client = c;
+    consumer->is_extended = c->is_extended;
     c->consumer = consumer;
     struct list_node *first = list_first(&x->unacked);
     consumer->next_emit =
         first == NULL ? NULL : CONTAINER_OF(first, struct message, in_unacked);
     LIST_FOREACH (node, &x->unacked)
         CONTAINER_OF(node, struct message, in_unacked)->sent_seq = 0;
+    isolation_restore(b, consumer);
 }
 
 void
@@ -178,6 +185,7 @@ session_reattach(struct broker *b, struct client *c, struct consumer *consumer)
     consumer->assign_batch = batch_open_number(b);
     consumer->expires_at_once = consumer->is_awaited = false;
     consumer->client = c;
+    consumer->is_extended = c->is_extended;
     c->consumer = consumer;
 }
 
@@ -202,14 +210,16 @@ sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting)
 /* Removes the consumer from the ready and draining sets, and detaches it from its
  * client. */
 static void
-consumer_leave(struct consumer *consumer)
+consumer_leave(struct broker *b, struct consumer *consumer)
 {
+    consumer_unrestrict(b, consumer);
     if (tree_is_linked(&consumer->in_ready))
         tree_remove(&consumer->lq->ready_consumers, &consumer->in_ready);
     if (list_is_linked(&consumer->in_draining))
         list_remove(&consumer->in_draining);
     consumer->next_emit = NULL;
     consumer->is_replay = false;
+    consumer->stalls = 0;
     if (consumer->client != NULL)
         consumer->client->consumer = NULL;
     consumer->client = NULL;
@@ -234,7 +244,7 @@ BATCH_ASSERT_BOUNDED(LIMIT_CAPACITY, 0);
 static void
 return_all_unseen(struct broker *b, const struct session *x)
 {
-    if (!x->is_link && x->queue->settings[SETTING_MAX_DELIVERIES] == 0)
+    if (!x->is_link && !isolation_applies_to(consumer_of(x)))
         return;
     uint64_t order = x->queue->next_order + x->unacked_count;
     LIST_FOREACH_SAFE (node, &x->unacked) {
@@ -246,6 +256,34 @@ return_all_unseen(struct broker *b, const struct session *x)
     }
 }
 
+/* Requeues or dead-letters the messages that a lost consumer may have received. */
+static void
+return_all_lost(struct broker *b, const struct session *x, uint8_t kind)
+{
+    uint32_t count = 0;
+    LIST_FOREACH (node, &x->unacked)
+        count += !CONTAINER_OF(node, struct message, in_unacked)->is_unseen;
+    LIST_FOREACH_SAFE (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (!m->is_unseen)
+            (void)isolation_requeue_lost(b, m, count == 1, kind);
+    }
+}
+
+enum session_ending {
+    ENDING_LOGOUT,
+    ENDING_LOST, /* The client has disappeared, or its AMQP link has ended. */
+    ENDING_BY_OPERATOR,
+};
+
+static uint8_t
+history_kind_of(const struct session *x, enum session_ending ending)
+{
+    if (ending == ENDING_BY_OPERATOR)
+        return MSG_HISTORY_CLOSED;
+    return x->is_link ? MSG_HISTORY_DETACHED : MSG_HISTORY_EXPIRED;
+}
+
 /* Ends a session and requeues its unacked messages, using the timestamp of the open
  * batch as the current time.
  *
@@ -254,32 +292,32 @@ return_all_unseen(struct broker *b, const struct session *x)
  * delivery to the ending session may itself still wait for a commit, and no other
  * consumer may ack a message before that delivery is sent. */
 static void
-consumer_end(struct broker *b, struct consumer *consumer, enum record_type type)
+consumer_end(struct broker *b, struct consumer *consumer, enum session_ending ending)
 {
     struct session *x = consumer->session;
     struct leader_queue *lq = consumer->lq;
     assert(!tree_is_linked(&consumer->in_ready) &&
            !tree_is_linked(&consumer->in_saved));
+    bool has_volatile = holds_volatile(x);
+    b->released += 1 + x->unacked_count;
+    if (ending != ENDING_LOGOUT && isolation_applies_to(consumer))
+        return_all_lost(b, x, history_kind_of(x, ending));
     uint64_t timestamp_ms = batch_begin_now(b, false);
     struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
-    b->released += 1 + x->unacked_count;
     return_all_unseen(b, x);
     lq->queue->totals.requeued += x->unacked_count;
-    struct record_session fields = {
-        .session = x->number,
-        .order = how.order,
-        .dead_order = how.dead_order,
-    };
-    if (holds_volatile(x))
+    struct record_session fields = {.session = x->number, .order = how.order};
+    if (has_volatile)
         b->volatile_batch = batch_open_number(b);
     x->leader = NULL;
     mem_free(consumer);
-    if (type == RECORD_SESSION_CLOSE)
+    if (ending == ENDING_BY_OPERATOR)
         session_close(b->state, x, &how);
     else
         session_end(b->state, x, &how);
-    requeue_end(lq->queue, &how);
-    batch_add_session(b, lq, type, &fields);
+    batch_add_session(
+        b, lq, ending == ENDING_BY_OPERATOR ? RECORD_SESSION_CLOSE : RECORD_SESSION_END,
+        &fields);
 }
 
 void
@@ -288,8 +326,8 @@ session_finish(struct broker *b, struct consumer *consumer)
     struct leader_queue *lq = consumer->lq;
     if (tree_is_linked(&consumer->in_saved))
         tree_remove(&lq->saved, &consumer->in_saved);
-    consumer_leave(consumer);
-    consumer_end(b, consumer, RECORD_SESSION_CLOSE);
+    consumer_leave(b, consumer);
+    consumer_end(b, consumer, ENDING_BY_OPERATOR);
     sessions_schedule(b, lq);
 }
 
@@ -297,8 +335,8 @@ void
 session_logout(struct broker *b, struct client *c)
 {
     struct consumer *consumer = c->consumer;
-    consumer_leave(consumer);
-    consumer_end(b, consumer, RECORD_SESSION_END);
+    consumer_leave(b, consumer);
+    consumer_end(b, consumer, ENDING_LOGOUT);
 }
 
 /* Marks the messages that were completely sent to the subscriber. */
@@ -330,9 +368,9 @@ void
 session_end_link(struct broker *b, struct client *c)
 {
     struct consumer *consumer = c->consumer;
-    consumer_leave(consumer);
+    consumer_leave(b, consumer);
     if (b->released < TICK_RELEASES_MAX || consumer->session->unacked_count == 0)
-        consumer_end(b, consumer, RECORD_SESSION_END);
+        consumer_end(b, consumer, ENDING_LOST);
     else
         consumer_save(b, consumer, true);
 }
@@ -344,10 +382,10 @@ session_drop(struct broker *b, struct client *c)
     struct session *x = consumer->session;
     const struct queue *q = x->queue;
     mark_sent(x, c->frames_sent);
-    consumer_leave(consumer);
+    consumer_leave(b, consumer);
     bool has_capacity = q->counts.saved_sessions < q->settings[SETTING_MAX_TASKS];
     if (x->unacked_count == 0 && !(x->has_received && has_capacity))
-        consumer_end(b, consumer, RECORD_SESSION_END);
+        consumer_end(b, consumer, ENDING_LOST);
     else
         consumer_save(b, consumer, c->is_timed_out);
 }
@@ -362,7 +400,7 @@ sessions_expire(struct broker *b, struct leader_queue *lq)
         if (session_deadline_ms(consumer->session) > b->clock.time_ms)
             break;
         tree_remove(&lq->saved, first);
-        consumer_end(b, consumer, RECORD_SESSION_END);
+        consumer_end(b, consumer, ENDING_LOST);
     }
     sessions_schedule(b, lq);
 }

@@ -4,6 +4,7 @@
  * b->volatile_batch. */
 #include "broker/settle.h"
 
+#include "broker/ack_timeout.h"
 #include "broker/client.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
@@ -127,6 +128,11 @@ settle_handle(struct broker *b, struct client *c, struct request *r)
 {
     struct message *m = NULL;
     unsigned code = check(c, r, &m);
+    c->consumer->settled_ms = b->clock.time_ms;
+    if (c->consumer->stalls > 0) {
+        ack_timeout_end_stall(b, c->consumer);
+        dispatch_soon(b, c->lq);
+    }
     if (code != 0) {
         reply_refuse(b, c, r, code, batch_required_for_read(b));
         consumer_update(b, c->consumer);
@@ -153,6 +159,8 @@ capacity_handle(struct broker *b, struct client *c, struct request *r)
     session_set_capacity(b->state, x, r->capacity);
     struct record_session fields = {.session = x->number, .capacity = r->capacity};
     batch_add_session(b, c->lq, RECORD_SESSION_CAPACITY, &fields);
+    if (c->consumer->stalls > 0)
+        ack_timeout_end_stall(b, c->consumer);
     reply_ok(b, c, r, REPLY_STATUS, batch_open_number(b));
     consumer_update(b, c->consumer);
     dispatch(b, c->lq);

@@ -12,6 +12,7 @@ enum timer_kind {
     TIMER_STATS,          /* Queue: a statistics row is due. */
     TIMER_USAGE,          /* Queue: a usage row is due. */
     TIMER_LEASES,         /* Queue: the first lease expires. */
+    TIMER_ACKS,           /* Queue: an unacked message may have timed out. */
     TIMER_PURGE,          /* Queue: the next purge step is due. */
     TIMER_EXPIRY,         /* Queue: the next expiry step is due. */
     TIMER_PRODUCERS,      /* Queue: the next expiry step for producers is due. */
@@ -22,6 +23,7 @@ enum timer_kind {
     TIMER_COMPACT,        /* Queue: the next compaction step is due. */
     TIMER_PUSH,           /* Client: live statistics are due. */
     TIMER_SECRET,         /* Client: the secret of its access key expires. */
+    TIMER_RESTRICTION,    /* Consumer: its restriction ends. */
     TIMER_POLL,           /* Long poll: the wait times out. */
     TIMER_SCAN,           /* Scan window: data has arrived, or a check is due. */
     TIMER_PARKED,         /* Broker: the parked requests are handled again. */

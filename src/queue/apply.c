@@ -187,11 +187,7 @@ apply_session(struct state *s,
         return;
     }
     struct session *x = need_session(q, fields->session);
-    struct requeue how = {
-        .now_ms = now_ms,
-        .order = fields->order,
-        .dead_order = fields->dead_order,
-    };
+    struct requeue how = {.now_ms = now_ms, .order = fields->order};
     if (type == RECORD_SESSION_RESUME) {
         session_resume(s, x, &fields->id, fields->capacity);
     } else if (type == RECORD_SESSION_CAPACITY) {

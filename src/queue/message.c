@@ -179,6 +179,7 @@ message_redrive(struct state *s,
     struct message_position position = message_waiting_position(m, order, now_ms);
     position.deliveries = position.delivery.deliveries_before = 0;
     position.delivery.retries = 0;
+    position.delivery.shared_losses = position.delivery.solo_losses = 0;
     position_renew(&position, &m->fields, now_ms);
     if (to != m->queue) {
         position.queue = to;

@@ -429,11 +429,13 @@ delivery_flags(const struct delivery_info *delivery)
     return delivery->is_blocked ? DELIVERY_BLOCKED : 0;
 }
 
-/* Returns true if the encoded delivery details end with the retry count and the flags. */
+/* Returns true if the encoded delivery details end with the retry count, the flags and the
+ * loss counts. */
 static bool
 has_failure_details(const struct delivery_info *delivery)
 {
-    return delivery->retries != 0 || delivery_flags(delivery) != 0;
+    return delivery->retries != 0 || delivery_flags(delivery) != 0 ||
+           delivery->shared_losses != 0 || delivery->solo_losses != 0;
 }
 
 bool
@@ -456,6 +458,8 @@ snapshot_delivery_put(struct bytes *out, const struct message *m)
     if (has_failure_details(&m->delivery)) {
         bytes_put_u16(out, m->delivery.retries);
         bytes_put_u8(out, delivery_flags(&m->delivery));
+        bytes_put_u8(out, m->delivery.shared_losses);
+        bytes_put_u8(out, m->delivery.solo_losses);
     }
 }
 
@@ -473,6 +477,8 @@ snapshot_delivery_get(struct reader *r, struct message *m)
         m->delivery.retries = read_u16(r);
         flags = read_u8(r);
         m->delivery.is_blocked = (flags & DELIVERY_BLOCKED) != 0;
+        m->delivery.shared_losses = read_u8(r);
+        m->delivery.solo_losses = read_u8(r);
     }
     if (m->delivery.deliveries_before > m->deliveries || (flags & ~DELIVERY_FLAGS) != 0)
         r->bad = true;
@@ -523,7 +529,9 @@ digest_message(const struct message *m)
             h = digest_mix(h, m->delivery.renewed_secs);
         if (has_failure_details(&m->delivery))
             h = digest_mix(h, (uint64_t)m->delivery.retries << 40 |
-                                  (uint64_t)delivery_flags(&m->delivery) << 32);
+                                  (uint64_t)delivery_flags(&m->delivery) << 32 |
+                                  (uint64_t)m->delivery.shared_losses << 8 |
+                                  m->delivery.solo_losses);
     }
 #define MIX(number, name, min, max)                                                    \
     if (IS_WRITTEN(f, name))                                                           \

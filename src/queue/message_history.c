@@ -28,6 +28,7 @@ static const struct {
     [MSG_HISTORY_OVERDUE] = {"returned", "lease-over"},
     [MSG_HISTORY_EXHAUSTED] = {"dead", "attempts"},
     [MSG_HISTORY_DETACHED] = {"returned", "link-end"},
+    [MSG_HISTORY_TIMED_OUT] = {"returned", "ack-timeout"},
 };
 
 const char *
@@ -42,6 +43,12 @@ msg_history_reason(uint8_t kind)
 {
     assert(kind < MSG_HISTORY_KIND_COUNT);
     return kinds[kind].reason;
+}
+
+bool
+msg_history_is_return(uint8_t kind)
+{
+    return kind < MSG_HISTORY_KIND_COUNT && strcmp(kinds[kind].name, "returned") == 0;
 }
 
 uint8_t
@@ -98,8 +105,7 @@ static bool
 is_reading_of_dead(const struct message *m, uint8_t kind)
 {
     return m->delivery.source_queue != 0 && m->fields.envelope_size > 0 &&
-           (kind == MSG_HISTORY_DELIVERED ||
-            strcmp(msg_history_name(kind), "returned") == 0);
+           (kind == MSG_HISTORY_DELIVERED || msg_history_is_return(kind));
 }
 
 void

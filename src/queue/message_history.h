@@ -35,7 +35,8 @@ enum msg_history_kind {
     MSG_HISTORY_OVERDUE = 10, /* Requeued because its lease expired. */
     /* Dead-lettered because it reached the queue's max-deliveries. */
     MSG_HISTORY_EXHAUSTED = 11,
-    MSG_HISTORY_DETACHED = 12, /* Requeued because its AMQP link ended. */
+    MSG_HISTORY_DETACHED = 12,  /* Requeued because its AMQP link ended. */
+    MSG_HISTORY_TIMED_OUT = 13, /* Requeued because of the queue's ack-timeout-secs. */
     MSG_HISTORY_KIND_COUNT
 };
 
@@ -63,6 +64,8 @@ const char *msg_history_name(uint8_t kind);
 /* Returns the static reason of an event kind, such as "timeout", or "" if it has
  * none. */
 const char *msg_history_reason(uint8_t kind);
+/* Returns true if `kind` is an event kind whose name is "returned". */
+bool msg_history_is_return(uint8_t kind);
 /* Returns the event kind that records a dead letter with this reason. */
 uint8_t msg_history_kind_of_reason(enum dead_reason reason);
 /* Returns the enum dead_reason of a dead letter and stores the time of dead-lettering

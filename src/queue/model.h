@@ -53,15 +53,24 @@ struct delivery_info {
      * failed during this lease. If the lease ends without a delete, the delivery does not
      * count (queue/requeue.c). */
     bool is_blocked;
+    /* The number of deliveries that were lost with their consumer (broker/isolation.h), up to
+     * UINT8_MAX. A loss is shared if the consumer had other messages too. Both counts restart
+     * at 0 when a consumer returns the message, in a dead-letter queue and after a redrive. */
+    uint8_t shared_losses;
+    uint8_t solo_losses;
 };
 
 struct message {
     struct map_node in_by_id;
     struct tree_node in_ids; /* The node in q->messages or q->dead. */
     union {
-        struct tree_node in_waiting; /* For MESSAGE_WAITING. */
-        struct list_node in_unacked; /* For MESSAGE_UNACKED, in session->unacked. */
-        struct tree_node in_leased;  /* For MESSAGE_LEASED. */
+        struct tree_node in_waiting;     /* For MESSAGE_WAITING. */
+        struct {                         /* For MESSAGE_UNACKED. */
+            struct list_node in_unacked; /* The node in session->unacked. */
+            /* Leader only. The time from which the delivery's ack timeout runs. */
+            uint64_t delivered_ms;
+        };
+        struct tree_node in_leased; /* For MESSAGE_LEASED. */
     };
     struct uuid id;
     struct message_fields fields;

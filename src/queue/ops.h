@@ -71,6 +71,14 @@ void message_to_dlq(struct state *s,
 
 /* --- Failed deliveries (queue/requeue.c) --- */
 
+/* What the end of a delivery shows about its message. */
+enum blame {
+    BLAME_FAILURE,   /* The message has failed, so it is dead-lettered at its limit. */
+    BLAME_SOLO_LOSS, /* Likewise, and the message may have crashed its consumer. */
+    BLAME_SHARED_LOSS, /* Another message may be the cause, so this one is always requeued. */
+    BLAME_NONE, /* The consumer has left on purpose, so the message is always requeued. */
+};
+
 struct requeue {
     uint64_t now_ms;
     /* The earliest time of redelivery, or 0 to use the queue's retry delay. */
@@ -92,6 +100,7 @@ struct requeue {
     /* If set, the message was never sent, so the delivery does not count. */
     bool is_unseen;
     bool is_retry; /* If set, the failed delivery counts towards max-retries. */
+    enum blame blame;
     /* Leader only, may be NULL. Called for each message that becomes waiting, possibly
      * in another queue. */
     void (*waits_cb)(void *ctx, struct message *m);
@@ -153,8 +162,9 @@ void session_set_capacity(struct state *s, struct session *x, uint32_t capacity)
 /* Marks a session as saved (disconnected but resumable), and starts or restarts its
  * timeout at now_ms. */
 void session_save(struct state *s, struct session *x, uint64_t now_ms);
-/* Requeues the session's unacknowledged messages and deletes the session. Durable
- * messages get their new order numbers first, in delivery order, so that all nodes
+/* Requeues the session's unacknowledged messages and deletes the session. It dead-letters
+ * none of them, because the leader logs a RETURN record first for each message that may be to
+ * blame. Durable messages get their new order numbers first, in delivery order, so that all nodes
  * assign the same numbers. Durability-0 messages, which only the leader has, get the
  * following numbers. */
 void session_end(struct state *s, struct session *x, struct requeue *how);

@@ -176,10 +176,8 @@ put_session(struct bytes *out,
     if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME ||
         type == RECORD_SESSION_CAPACITY)
         bytes_put_u32(out, session->capacity);
-    if (type == RECORD_SESSION_END || type == RECORD_SESSION_CLOSE) {
+    if (type == RECORD_SESSION_END || type == RECORD_SESSION_CLOSE)
         bytes_put_u64(out, session->order);
-        put_dead_order(out, session->dead_order);
-    }
 }
 
 static void
@@ -219,6 +217,7 @@ put_return(struct bytes *out, const struct record_return *back)
 {
     bytes_put(out, back->id.b, UUID_SIZE);
     bytes_put_u8(out, back->cause);
+    bytes_put_u8(out, back->history_kind);
     bytes_put_u64(out, back->ready_ms);
     bytes_put_u64(out, back->order);
     put_dead_order(out, back->dead_order);
@@ -579,10 +578,8 @@ get_session(struct reader *r, enum record_type type, struct record_session *sess
     if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME ||
         type == RECORD_SESSION_CAPACITY)
         session->capacity = read_u32(r);
-    if (type == RECORD_SESSION_END || type == RECORD_SESSION_CLOSE) {
+    if (type == RECORD_SESSION_END || type == RECORD_SESSION_CLOSE)
         session->order = read_u64(r);
-        session->dead_order = get_dead_order(r);
-    }
 }
 
 static void
@@ -620,6 +617,7 @@ get_return(struct reader *r, struct record_return *back)
 {
     read_id(r, &back->id);
     back->cause = read_u8(r);
+    back->history_kind = read_u8(r);
     back->ready_ms = read_u64(r);
     back->order = read_u64(r);
     back->dead_order = get_dead_order(r);

@@ -204,7 +204,7 @@ session_is_valid(enum record_type type, const struct record_session *session)
     if (!is_number(session->session))
         return false;
     if (type == RECORD_SESSION_END || type == RECORD_SESSION_CLOSE)
-        return is_number(session->order) && is_number(session->dead_order);
+        return is_number(session->order);
     if (type == RECORD_SESSION_OPEN || type == RECORD_LINK_OPEN ||
         type == RECORD_SESSION_RESUME || type == RECORD_SESSION_CAPACITY)
         return session->capacity <= LIMIT_CAPACITY;
@@ -214,8 +214,10 @@ session_is_valid(enum record_type type, const struct record_session *session)
 static bool
 return_is_valid(const struct record_return *back)
 {
-    return back->cause < RETURN_CAUSES && is_time(back->ready_ms) &&
-           is_number(back->order) && is_number(back->dead_order);
+    return back->cause < RETURN_CAUSES &&
+           (back->history_kind == 0 || msg_history_is_return(back->history_kind)) &&
+           is_time(back->ready_ms) && is_number(back->order) &&
+           is_number(back->dead_order);
 }
 
 static bool

@@ -135,9 +135,6 @@ struct record_session {
     /* For END and CLOSE, the order number (message.order) of the first requeued
      * message. Further messages get consecutive numbers in delivery order. */
     uint64_t order;
-    /* The first order number for the messages that move to the dead-letter queue. 0 if
-     * dead letters stay in their own queue. */
-    uint64_t dead_order;
 };
 
 struct record_message {
@@ -180,6 +177,10 @@ enum return_cause {
     RETURN_RETRY,
     /* The consumer shut down while it was processing the message, which is not a failure. */
     RETURN_INTERRUPTED,
+    /* The consumer was lost while it had no other message (broker/isolation.h). */
+    RETURN_SOLO_LOSS,
+    /* The consumer was lost while it had other messages too, any of which may be the cause. */
+    RETURN_SHARED_LOSS,
     RETURN_CAUSES
 };
 
@@ -190,6 +191,8 @@ struct record_return {
     uint64_t order;
     uint64_t dead_order;
     uint8_t cause; /* An enum return_cause. */
+    /* The enum msg_history_kind to record, or 0 for MSG_HISTORY_RELEASED. */
+    uint8_t history_kind;
 };
 
 struct record_reason {

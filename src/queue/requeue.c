@@ -19,6 +19,7 @@
 #include "queue/keys.h"
 #include "queue/leased.h"
 #include "queue/move.h"
+#include "queue/snapshot_write.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -29,8 +30,12 @@ is_exhausted(const struct message *m, const struct requeue *how)
 {
     uint64_t max_deliveries = m->queue->settings[SETTING_MAX_DELIVERIES];
     uint64_t max_retries = m->queue->settings[SETTING_MAX_RETRIES];
+    if (how->blame == BLAME_SHARED_LOSS || how->blame == BLAME_NONE)
+        return false;
     if (max_deliveries > 0)
         return message_own_deliveries(m) >= max_deliveries;
+    if (how->blame == BLAME_SOLO_LOSS)
+        return max_retries > 0 && m->delivery.solo_losses + 1 >= LIMIT_SOLO_LOSSES;
     return how->is_retry && max_retries > 0 && m->delivery.retries + 1u >= max_retries;
 }
 
@@ -70,6 +75,38 @@ waits(const struct requeue *how, struct message *m)
         how->waits_cb(how->ctx, m);
 }
 
+/* Records why the last delivery of a message failed, if its consumer could not report that. The
+ * dead letter would otherwise show only that its attempts are used up. */
+static void
+explain_last_failure(struct state *s, struct message *m, const struct requeue *how)
+{
+    bool is_timeout = how->kind == MSG_HISTORY_TIMED_OUT;
+    if (m->fields.durability == 0 || (!is_timeout && how->blame != BLAME_SOLO_LOSS))
+        return;
+    if (s->snapshot != NULL)
+        snapshot_touch(s->snapshot, m);
+    struct msg_history_event event = {how->now_ms, message_consumer(m), how->kind};
+    msg_history_add(s, m, &event);
+    msg_history_set_text(
+        s, m,
+        slice_from_text(is_timeout
+                            ? "ack-timeout-secs elapsed without an ack"
+                            : "the consumer was lost while it had only this message"));
+}
+
+static void
+count_loss(struct delivery_info *delivery, const struct requeue *how)
+{
+    if (how->blame == BLAME_SOLO_LOSS && delivery->solo_losses < UINT8_MAX)
+        delivery->solo_losses++;
+    if (how->blame == BLAME_SHARED_LOSS && delivery->shared_losses < UINT8_MAX)
+        delivery->shared_losses++;
+    /* A consumer has survived the message, so the message did not cause the earlier losses. */
+    if (how->blame == BLAME_FAILURE && !how->is_unseen &&
+        how->kind != MSG_HISTORY_OVERDUE)
+        delivery->shared_losses = delivery->solo_losses = 0;
+}
+
 void
 message_requeue(struct state *s, struct message *m, struct requeue *how)
 {
@@ -77,6 +114,7 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     how->attempts += !how->is_unseen;
     if (!how->is_unseen && is_exhausted(m, how)) {
         how->exhausted++;
+        explain_last_failure(s, m, how);
         message_dead_letter(s, m, DEAD_ATTEMPTS, how);
         return;
     }
@@ -88,6 +126,7 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     position.deliveries -= how->is_unseen;
     if (how->is_retry && position.delivery.retries < LIMIT_RETRIES)
         position.delivery.retries++;
+    count_loss(&position.delivery, how);
     struct msg_history_event event = {how->now_ms, message_consumer(m), how->kind};
     message_move(s, m, &position, &event);
     waits(how, m);
@@ -102,9 +141,13 @@ message_return(struct state *s,
     how->ready_ms = back->ready_ms;
     how->order = back->order;
     how->dead_order = back->dead_order;
-    how->kind = MSG_HISTORY_RELEASED;
+    how->kind = back->history_kind != 0 ? back->history_kind : MSG_HISTORY_RELEASED;
     how->is_unseen = back->cause == RETURN_UNSEEN;
     how->is_retry = back->cause == RETURN_RETRY;
+    how->blame = back->cause == RETURN_SOLO_LOSS     ? BLAME_SOLO_LOSS
+                 : back->cause == RETURN_SHARED_LOSS ? BLAME_SHARED_LOSS
+                 : back->cause == RETURN_INTERRUPTED ? BLAME_NONE
+                                                     : BLAME_FAILURE;
     message_requeue(s, m, how);
 }
 
@@ -144,6 +187,7 @@ message_dead_letter(struct state *s,
     position.delivery.source_queue = q->number;
     position.delivery.deliveries_before = m->deliveries;
     position.delivery.retries = 0;
+    position.delivery.shared_losses = position.delivery.solo_losses = 0;
     /* Only a subscription's dead letter starts a new retention period. For other queues
      * the period continues, as in SQS. */
     if (q->subscription != NULL)
@@ -174,6 +218,7 @@ end_as(struct state *s,
        struct requeue *how)
 {
     how->kind = (uint8_t)kind;
+    how->blame = BLAME_NONE;
     return_unacked(s, x, true, how);
     return_unacked(s, x, false, how);
     index_remove_session(x);

@@ -358,7 +358,7 @@ code_down(struct codec *c, struct rpc_msg *rpc)
     } else if (rpc->kind == RPC_REVOCATION) {
         struct revocation *revocation = complete;
         CODE_ID(c, revocation->id);
-        CODE(c, revocation->is_moved);
+        CODE_UP_TO(c, revocation->cause, REVOKED_TIMED_OUT);
     }
 }
 

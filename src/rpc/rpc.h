@@ -49,7 +49,7 @@ enum rpc_kind {
     RPC_PROGRESS,
     /* Messages to a network thread: */
     RPC_DELIVERY, /* A message for a consumer (struct delivery). */
-    /* An administrator removed an in-flight message (struct revocation). */
+    /* An in-flight message was taken from its consumer (struct revocation). */
     RPC_REVOCATION,
     RPC_PUSH, /* Live statistics or a notification (struct push). */
     /* An AMQP link has received all available messages (struct drained). */
@@ -586,10 +586,17 @@ delivery_dead_letter(const struct delivery *d)
     return d->has_dead_letter ? &((const struct dead_delivery *)d)->dead_letter : &none;
 }
 
+/* The reason for which a message is no longer in flight to its consumer. */
+enum revocation_cause {
+    REVOKED_DELETED,
+    REVOKED_MOVED,     /* The message was dead-lettered. */
+    REVOKED_TIMED_OUT, /* The queue's ack-timeout-secs has elapsed. */
+};
+
 struct revocation {
     struct rpc_msg rpc;
     struct uuid id;
-    bool is_moved; /* True if the message was dead-lettered, false if it was deleted. */
+    enum revocation_cause cause;
 };
 
 struct drained {

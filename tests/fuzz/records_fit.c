@@ -245,10 +245,7 @@ fit_leases_over(const struct fit *fit,
 }
 
 static bool
-fit_session(const struct state *s,
-            const struct queue *q,
-            enum record_type type,
-            struct record_session *fields)
+fit_session(const struct queue *q, enum record_type type, struct record_session *fields)
 {
     if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME) {
         fit_id(&fields->id);
@@ -266,7 +263,7 @@ fit_session(const struct state *s,
         return false;
     fields->session = x->number;
     return (type != RECORD_SESSION_END && type != RECORD_SESSION_CLOSE) ||
-           (fit_order(q, &fields->order) && fit_dead_order(s, q, &fields->dead_order));
+           fit_order(q, &fields->order);
 }
 
 /* Sets the record's `count` to the number of durable messages in q that the bulk
@@ -385,9 +382,9 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_SESSION_RECEIVED:
     case RECORD_SESSION_CLOSE:
     case RECORD_SESSION_REATTACH:
-        return fit_session(fit->state, q, record->type, &record->session);
+        return fit_session(q, record->type, &record->session);
     case RECORD_LINK_OPEN:
-        return fit_session(fit->state, q, RECORD_SESSION_OPEN, &record->session);
+        return fit_session(q, RECORD_SESSION_OPEN, &record->session);
     case RECORD_REASON:
         return fit_reason(q, &record->reason);
     case RECORD_REDRIVE:

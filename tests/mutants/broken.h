@@ -150,6 +150,11 @@ enum broken {
     BROKEN_ECHO_UP,
     BROKEN_ECHO_DOWN,
     BROKEN_REVOKE,
+
+    /* The mutants of tests/sim/checker_dispatch.c. */
+    BROKEN_QUEUE_PAUSE,
+    BROKEN_ACK_TIMEOUT,
+    BROKEN_SHARED_LOSS,
 };
 
 /* Activates a mutant for the entire process. BROKEN_NOTHING deactivates it. */

@@ -3,8 +3,7 @@
  *   credit          A link receives no more messages than it has credit for.
  *   one-link        A message is in flight on at most one link.
  *   stays-deleted   A settled or presettled message is never delivered again.
- *   delivery-count  The deliveries that clients see have distinct counts, and none
- *                   exceeds the limit.
+ *   delivery-count  The deliveries that clients see have distinct counts.
  *   link-released   A link from an earlier leader waits at most LIMIT_FAILOVER_WAIT_MS
  *                   for its node, and no link remains at the end.
  *   no-loss         A message exists until a client tries to settle it, unless links
@@ -92,6 +91,17 @@ reported_delivery(struct sim *s, const struct sim_conn *conn, const struct deliv
     s->counts.linked++;
 }
 
+static void
+reported_revocation(struct sim *s,
+                    const struct sim_conn *conn,
+                    const struct revocation *n)
+{
+    for (uint64_t i = 0; n->cause == REVOKED_TIMED_OUT && i < s->linked_count; i++)
+        if (s->linked[i].consumer == conn->number &&
+            uuid_compare(&s->linked[i].id, &n->id) == 0)
+            s->linked[i].consumer = 0;
+}
+
 void
 links_passed(struct sim *s, const struct sim_conn *conn, const struct delivery *d)
 {
@@ -133,6 +143,8 @@ links_reported(struct sim *s, const struct sim_conn *conn, const struct rpc_msg 
 {
     if (rpc->kind == RPC_DELIVERY)
         reported_delivery(s, conn, CONTAINER_OF(rpc, struct delivery, rpc));
+    if (rpc->kind == RPC_REVOCATION)
+        reported_revocation(s, conn, CONTAINER_OF(rpc, struct revocation, rpc));
     if (rpc->kind > RPC_REFUSED)
         return;
     const struct request *r = CONTAINER_OF(rpc, struct request, rpc);
@@ -142,9 +154,11 @@ links_reported(struct sim *s, const struct sim_conn *conn, const struct rpc_msg 
         return;
     if (rpc->kind == RPC_PUBLISH) {
         bind_id(s, number, &r->reply.id)->is_confirmed = true;
-        if (!conn->is_from_log)
-            check_link_released(s, replica_state(s->nodes[conn->leader].replica),
-                                s->epochs[conn->epoch].began_ms);
+        if (!conn->is_from_log) {
+            const struct state *state = replica_state(s->nodes[conn->leader].replica);
+            check_link_released(s, state, s->epochs[conn->epoch].began_ms);
+            dispatch_check_overdue(s, state, s->epochs[conn->epoch].began_ms);
+        }
     }
     if (rpc->kind == RPC_SETTLE && r->settle.outcome <= OUTCOME_ACK)
         links_message(s, number)->is_gone = true;
@@ -156,12 +170,12 @@ links_seen(struct sim *s, const struct delivery *d)
 {
     unsigned long long number = get_u64(d->body->data);
     struct linked *m = links_message(s, number);
-    if (d->deliveries > LINKS_DELIVERIES ||
-        (s->options.mode == MODE_KILLS && !m->has_duplicate &&
-         (m->counts_seen >> d->deliveries & 1) != 0))
-        sim_violation(s, "delivery-count: l%llu has the repeated or excessive count %u",
-                      number, d->deliveries);
-    m->counts_seen |= 1u << d->deliveries;
+    uint64_t bit = d->deliveries < 64 ? UINT64_C(1) << d->deliveries : 0;
+    if (s->options.mode == MODE_KILLS && !m->has_duplicate &&
+        (m->counts_seen & bit) != 0)
+        sim_violation(s, "delivery-count: l%llu has the repeated count %u", number,
+                      d->deliveries);
+    m->counts_seen |= bit;
 }
 
 void

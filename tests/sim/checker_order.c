@@ -84,6 +84,7 @@ __wrap_message_assign(struct state *s,
         sim_violation(world, "not-late: a message is delivered after its time to live");
     if (consumer_of(to) != NULL && consumer_of(to)->client != NULL)
         unresponsive_check_delivery(world, s, consumer_of(to)->client->origin);
+    dispatch_check_delivery(world, m);
     __real_message_assign(s, m, to, now_ms);
 }
 
@@ -197,5 +198,6 @@ __wrap_message_lease(struct state *s,
         check_retention(m, now_ms);
     else if (s->undo_log != NULL)
         topics_check_delivery(world, m);
+    dispatch_check_delivery(world, m);
     __real_message_lease(s, m, lease, now_ms);
 }

@@ -16,6 +16,7 @@
 #include "checker.h"
 #include "gateway/internal.h"
 #include "gateway/leader_internal.h"
+#include "links.h"
 #include "outputs.h"
 #include "pull.h"
 
@@ -144,6 +145,7 @@ __wrap_message_return(struct state *s,
     if (s->undo_log == NULL && back->cause == RETURN_UNSEEN &&
         m->state == MESSAGE_LEASED)
         pull_released(checker_world(), m);
+    dispatch_check_return(checker_world(), m, back, how->now_ms);
     __real_message_return(s, m, back, how);
 }
 

@@ -1,6 +1,6 @@
 /* Simulated AMQP clients. A producer retries a publish that got no reply. A consumer
  * grants credit, drains, settles with every outcome, and disconnects with messages in
- * flight. */
+ * flight. If the queue has an ack timeout, a consumer also hangs for a while. */
 #include "client.h"
 
 #include <assert.h>
@@ -71,7 +71,9 @@ static void
 consume(struct sim *s, struct sim_client *c)
 {
     struct link_client *l = &c->link;
-    while (l->held_count > 0 && sim_chance(s, 600))
+    if (dispatch_has_ack_timeout(s) && sim_chance(s, 60))
+        l->hangs_until_us = s->now_us + sim_range(s, 800000, 2500000);
+    while (l->held_count > 0 && s->now_us >= l->hangs_until_us && sim_chance(s, 600))
         settle(s, c, l->held[--l->held_count],
                (enum outcome)sim_range(s, OUTCOME_REJECT, OUTCOME_RELEASE));
     uint64_t limit =
@@ -86,6 +88,8 @@ void
 links_wake(struct sim *s, struct sim_client *c)
 {
     c->is_gone = s->now_us >= c->leave_us;
+    if (c->link.is_producer)
+        dispatch_operate(s);
     if (c->is_gone || s->now_us > c->link.heard_us + c->timeout_us || sim_chance(s, 40))
         client_drop(s, c);
     if (c->is_gone)
@@ -97,6 +101,14 @@ links_wake(struct sim *s, struct sim_client *c)
     else if (c->conn != NULL)
         consume(s, c);
     client_wake_in(s, c, sim_range(s, 30000, 300000));
+}
+
+static void
+forget_timed_out(struct sim *s, struct link_client *l, const struct revocation *n)
+{
+    for (uint32_t i = 0; n->cause == REVOKED_TIMED_OUT && i < l->held_count; i++)
+        if (uuid_compare(&links_message(s, l->held[i])->id, &n->id) == 0)
+            l->held[i] = l->held[--l->held_count];
 }
 
 void
@@ -112,6 +124,8 @@ links_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
                  memcmp(r->context, &l->unsure, sizeof l->unsure) == 0)
             l->unsure = 0;
     }
+    if (rpc->kind == RPC_REVOCATION)
+        forget_timed_out(s, l, CONTAINER_OF(rpc, struct revocation, rpc));
     if (rpc->kind != RPC_DELIVERY)
         return;
     const struct delivery *d = CONTAINER_OF(rpc, struct delivery, rpc);

@@ -6,7 +6,7 @@
 #include "conn.h"
 
 #define LINKS_QUEUE      "links" /* The first attach creates this queue. */
-#define LINKS_DELIVERIES 5       /* The delivery limit of such a queue. */
+#define LINKS_DELIVERIES 5       /* The initial delivery limit of that queue. */
 #define LINKS_TTL_MS     700     /* The time to live of every fourth message. */
 #define LINKS_HELD       8
 
@@ -21,6 +21,7 @@ struct link_client {
      * decreases. */
     uint64_t limit;
     uint64_t heard_us;
+    uint64_t hangs_until_us; /* The consumer settles no message before this time. */
     uint64_t held[LINKS_HELD];
     uint32_t held_count;
 };
@@ -33,7 +34,7 @@ struct linked {
     uint64_t consumer_epoch; /* The leader epoch of that delivery. */
     /* True if the consumer's node has passed the delivery to the client. */
     bool has_passed;
-    uint32_t counts_seen; /* One bit for each delivery count that a client has seen. */
+    uint64_t counts_seen; /* One bit for each delivery count that a client has seen. */
     bool is_confirmed;
     /* True if the message may be missing, because a client tried to remove it or it has
      * a time to live. */
@@ -70,5 +71,30 @@ void links_seen(struct sim *s, const struct delivery *d);
 
 /* Checks the final state of the links' queue. */
 void links_finish(struct sim *s, const struct state *state);
+
+/* checker_dispatch.c */
+
+struct message;
+struct record_return;
+
+/* Returns true if the links' queue gets an ack timeout with this seed. */
+bool dispatch_has_ack_timeout(const struct sim *s);
+
+/* Acts as an operator, who changes the settings of the links' queue and pauses and resumes
+ * queues. */
+void dispatch_operate(struct sim *s);
+
+/* Checks a waiting message that a record is about to assign or lease. */
+void dispatch_check_delivery(struct sim *s, const struct message *m);
+
+/* Checks a RETURN record with the timestamp now_ms before it is applied. */
+void dispatch_check_return(struct sim *s,
+                           const struct message *m,
+                           const struct record_return *back,
+                           uint64_t now_ms);
+
+/* Checks that a leader whose epoch began at began_ms has no overdue message in flight. */
+void
+dispatch_check_overdue(struct sim *s, const struct state *state, uint64_t began_ms);
 
 #endif

@@ -422,6 +422,16 @@ static const struct mutant mutants[] = {
              "transfer -, "
              "4000 transfer -, 5000 transfer -, 6000 transfer -, 7000 transfer -, "
              "8000 transfer -, 9000 transfer -"},
+    /* The mutants of pausing, ack timeouts and isolation. */
+    {.name = "pause-ignored",
+     .what = "the leader dispatches the messages of a paused queue",
+     .broken = BROKEN_QUEUE_PAUSE},
+    {.name = "ack-timeout-late",
+     .what = "a message stays in flight after its ack timeout",
+     .broken = BROKEN_ACK_TIMEOUT},
+    {.name = "shared-loss",
+     .what = "the loss of a consumer is blamed on all its messages",
+     .broken = BROKEN_SHARED_LOSS},
     /* The mutants of the handling of unresponsive followers. */
     {.name = "no-pause",
      .what = "a stopped follower gets new deliveries",

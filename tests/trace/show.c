@@ -295,7 +295,9 @@ show_rpc(struct show *show, const struct rpc_msg *rpc)
         const struct revocation *revocation =
             (const struct revocation *)(const void *)rpc;
         bytes_printf(out, "> revocation %" PRIu64 " %s %s\n", rpc->conn,
-                     revocation->is_moved ? "moved" : "deleted",
+                     revocation->cause == REVOKED_MOVED     ? "moved"
+                     : revocation->cause == REVOKED_DELETED ? "deleted"
+                                                            : "timed-out",
                      name_of(&show->messages, &revocation->id));
     } else if (rpc->kind == RPC_PUSH) {
         const struct push *push = (const struct push *)(const void *)rpc;

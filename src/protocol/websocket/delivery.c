@@ -140,10 +140,14 @@ message_frame_size(const struct message_view *view)
 void
 revocation_format(const struct revocation *revocation, struct bytes *out)
 {
+    static const char *const names[] = {
+        [REVOKED_DELETED] = "deleted",
+        [REVOKED_MOVED] = "movedtodlq",
+        [REVOKED_TIMED_OUT] = "timedout",
+    };
     char id[UUID_TEXT_SIZE];
     uuid_format(&revocation->id, id);
-    bytes_put_text(out, revocation->is_moved ? "{\"movedtodlq\":true,\"id\":\""
-                                             : "{\"deleted\":true,\"id\":\"");
+    bytes_printf(out, "{\"%s\":true,\"id\":\"", names[revocation->cause]);
     bytes_put(out, id, sizeof(id));
     bytes_put_text(out, "\"}");
 }

@@ -194,6 +194,11 @@ deliver(struct stream *s, const struct delivery *d)
 static void
 send_push(struct stream *s, const struct rpc_msg *rpc)
 {
+    const struct websocket *ws = s->state;
+    /* The base protocol has no frame for an ack timeout. */
+    if (rpc->kind == RPC_REVOCATION && !ws->source.is_extended &&
+        CONTAINER_OF(rpc, const struct revocation, rpc)->cause == REVOKED_TIMED_OUT)
+        return;
     struct bytes *out = output_begin(&s->out);
     size_t begin = ws_encode_begin(out);
     if (rpc->kind == RPC_REVOCATION)

@@ -31,6 +31,7 @@ main(void)
     srunner_add_suite(runner, suite_scan());
     srunner_add_suite(runner, suite_keys());
     srunner_add_suite(runner, suite_link());
+    srunner_add_suite(runner, suite_dispatch());
     srunner_add_suite(runner, suite_retry());
     srunner_add_suite(runner, suite_late_delete());
     srunner_add_suite(runner, suite_lease());

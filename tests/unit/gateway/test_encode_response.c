@@ -457,7 +457,7 @@ END_TEST
 
 START_TEST(all_other_pushes_round_trip)
 {
-    struct revocation revocation = {{.kind = RPC_REVOCATION}, id, true};
+    struct revocation revocation = {{.kind = RPC_REVOCATION}, id, REVOKED_TIMED_OUT};
     struct drained drained = {{.kind = RPC_DRAINED}, UINT64_MAX};
     struct push push = {{.kind = RPC_PUSH}, .live = {1, [STATS_COLUMNS - 1] = 2}};
     struct revocation *n = push_round_trip(&revocation.rpc);
@@ -466,7 +466,8 @@ START_TEST(all_other_pushes_round_trip)
     bytes_put_text(&push.event, "{}");
     push.event_number = 3;
     struct push *event = push_round_trip(&push.rpc);
-    ck_assert(n->is_moved && uuid_compare(&n->id, &id) == 0 && d->drain == UINT64_MAX);
+    ck_assert(n->cause == REVOKED_TIMED_OUT && uuid_compare(&n->id, &id) == 0 &&
+              d->drain == UINT64_MAX);
     ck_assert_mem_eq(live->live, push.live, sizeof push.live);
     ck_assert(live->event.size == 0 && event->event.size == 2 &&
               event->event_number == 3);

@@ -199,8 +199,10 @@ act_requeue(struct rig *rig, struct queue *q)
                             : RETURN_RELEASED;
         how.ready_ms = rig_random(rig, 2) * (rig->now_ms + rig_random(rig, 1000));
         record.type = RECORD_RETURN;
-        record.back = (struct record_return){m->id, how.ready_ms, how.order,
-                                             how.dead_order, cause};
+        record.back = (struct record_return){
+            m->id,     how.ready_ms,
+            how.order, how.dead_order,
+            cause,     rig_random(rig, 2) == 0 ? 0 : MSG_HISTORY_TIMED_OUT};
         if (m->fields.durability > 0)
             rig_log(rig, &record);
         message_return(rig->a, m, &record.back, &how);
@@ -313,7 +315,6 @@ act_session(struct rig *rig, struct queue *q)
         record.type = is_close ? RECORD_SESSION_CLOSE : RECORD_SESSION_END;
         struct requeue how = rig_requeue(rig, q);
         record.session.order = how.order;
-        record.session.dead_order = how.dead_order;
         rig_log(rig, &record);
         if (is_close)
             session_close(rig->a, x, &how);

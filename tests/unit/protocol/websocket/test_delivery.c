@@ -127,7 +127,7 @@ START_TEST(revocations_match_the_base_protocol)
     ck_assert_str_eq(text_of(&out), "{\"deleted\":true,"
                                     "\"id\":\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3f\"}");
     bytes_clear(&out);
-    n.is_moved = true;
+    n.cause = REVOKED_MOVED;
     revocation_format(&n, &out);
     ck_assert_str_eq(text_of(&out), "{\"movedtodlq\":true,"
                                     "\"id\":\"01a1c09f-5b10-7000-8c4e-93d6f1a42e3f\"}");

@@ -1,0 +1,129 @@
+/* Isolates the messages that may have crashed a consumer. While a consumer is restricted for an
+ * isolation, it gets no new assignments, so the suspect is the last of its unacked messages. */
+#include "broker/isolation.h"
+
+#include "broker/dispatch.h"
+#include "broker/internal.h"
+#include "broker/lease.h"
+
+/* A single loss is usually an ordinary restart, which must not slow the queue down. */
+#define SUSPECT_LOSSES    2
+#define FIRST_PERIOD_MS   UINT64_C(30000)
+#define PERIOD_RAISES_MAX 6 /* The longest isolation period is about 34 hours. */
+#define ROUND_PERIODS     4
+/* The number of ready consumers among which the least busy one is selected. */
+#define CANDIDATES_MAX    64
+
+bool
+isolation_applies_to(const struct consumer *consumer)
+{
+    return consumer->is_extended ||
+           consumer->lq->queue->settings[SETTING_MAX_DELIVERIES] > 0;
+}
+
+bool
+isolation_is_suspect(const struct message *m)
+{
+    unsigned losses = (unsigned)m->delivery.shared_losses + m->delivery.solo_losses;
+    uint64_t max = m->queue->settings[SETTING_MAX_DELIVERIES];
+    uint64_t delivery = message_own_deliveries(m) + (m->state == MESSAGE_WAITING);
+    return losses >= SUSPECT_LOSSES || (losses > 0 && max > 0 && delivery >= max);
+}
+
+static uint64_t
+period_ms(const struct message *m)
+{
+    unsigned losses = m->delivery.shared_losses;
+    uint64_t raises = losses > SUSPECT_LOSSES ? losses - SUSPECT_LOSSES : 0;
+    return FIRST_PERIOD_MS << 2 * min_u64(raises, PERIOD_RAISES_MAX);
+}
+
+uint64_t
+isolation_requeue_lost(struct broker *b, struct message *m, bool is_alone, uint8_t kind)
+{
+    leader_queue_of(m->queue)->isolation_round_ms = 0;
+    return requeue_failed(b, m, is_alone ? RETURN_SOLO_LOSS : RETURN_SHARED_LOSS, kind);
+}
+
+static bool
+can_isolate(const struct consumer *consumer)
+{
+    return isolation_applies_to(consumer) && !consumer->is_presettled;
+}
+
+static struct consumer *
+least_busy(struct consumer *first)
+{
+    struct consumer *best = first;
+    struct tree_node *n = tree_next(&first->in_ready);
+    for (unsigned count = 1;
+         n != NULL && count < CANDIDATES_MAX && best->session->unacked_count > 0;
+         n = tree_next(n), count++) {
+        struct consumer *other = CONTAINER_OF(n, struct consumer, in_ready);
+        if (can_isolate(other) && other->stalls == 0 &&
+            other->session->unacked_count < best->session->unacked_count)
+            best = other;
+    }
+    return best;
+}
+
+struct consumer *
+isolation_select(struct broker *b, struct consumer *first, const struct message *m)
+{
+    struct leader_queue *lq = first->lq;
+    uint64_t now_ms = b->clock.time_ms;
+    if (!can_isolate(first) || !isolation_is_suspect(m))
+        return first;
+    if (lq->isolation_round_ms == 0 ||
+        now_ms >= lq->isolation_round_ms + ROUND_PERIODS * period_ms(m))
+        lq->isolation_round_ms = now_ms;
+    uint64_t until_ms = lq->isolation_round_ms + period_ms(m);
+    if (now_ms >= until_ms)
+        return first;
+    struct consumer *consumer = least_busy(first);
+    consumer_restrict(b, consumer, RESTRICTION_DRAINING, until_ms);
+    return consumer;
+}
+
+/* Returns the consumer's last unacked message if it is a suspect, and otherwise NULL. */
+static struct message *
+suspect_of(const struct consumer *consumer)
+{
+    const struct list *unacked = &consumer->session->unacked;
+    if (list_is_empty(unacked))
+        return NULL;
+    struct message *m = CONTAINER_OF(unacked->head.prev, struct message, in_unacked);
+    return isolation_is_suspect(m) ? m : NULL;
+}
+
+void
+isolation_update(struct broker *b, struct consumer *consumer)
+{
+    const struct message *m = suspect_of(consumer);
+    if (m == NULL)
+        consumer_unrestrict(b, consumer);
+    else if (consumer->restriction == RESTRICTION_DRAINING &&
+             consumer->session->unacked_count == 1)
+        consumer_restrict(b, consumer, RESTRICTION_SOLO,
+                          b->clock.time_ms + period_ms(m));
+}
+
+void
+isolation_restore(struct broker *b, struct consumer *consumer)
+{
+    const struct message *m = suspect_of(consumer);
+    if (m != NULL && can_isolate(consumer) && consumer->session->unacked_count == 1)
+        consumer_restrict(b, consumer, RESTRICTION_SOLO,
+                          b->clock.time_ms + period_ms(m));
+}
+
+void
+isolation_cancel(struct broker *b, struct consumer *consumer)
+{
+    struct message *m = consumer->next_emit;
+    if (m == NULL || consumer->restriction != RESTRICTION_DRAINING)
+        return;
+    consumer_message_leaves(consumer, m);
+    (void)requeue_in_place(b, m);
+    consumer_unrestrict(b, consumer);
+}
