@@ -465,6 +465,7 @@ START_TEST(the_timeout_of_a_saved_session_continues_after_a_failover)
     start_workers(1, 10, false);
     publish(LONG, 1);
     set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 30);
+    flush();
     run_for(_i == 0 ? 15 : 25);
     world_fail_over(&w);
     /* A new leader allows 10 seconds for the acks that the failover has delayed. */

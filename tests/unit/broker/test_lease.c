@@ -508,15 +508,16 @@ START_TEST(an_oversized_message_fails_alone_or_fails_an_atomic_batch)
 }
 END_TEST
 
-START_TEST(a_consumer_logout_counts_towards_max_deliveries)
+START_TEST(a_consumer_logout_counts_a_delivery_but_dead_letters_nothing)
 {
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
     subscribe(&w, 20);
-    send_text(&w, "one", 0);
+    struct uuid id = send_text(&w, "one", 0);
     world_send(&w, world_request(RPC_LOGOUT, 20));
     world_commit(&w);
     world_drain(&w);
-    ck_assert_uint_eq(world_queue(&w)->counts.dead_for[DEAD_ATTEMPTS], 1);
+    const struct message *m = queue_message(world_queue(&w), &id);
+    ck_assert(m->state == MESSAGE_WAITING && m->deliveries == 1);
 }
 END_TEST
 
@@ -573,7 +574,7 @@ suite_lease(void)
     tcase_add_test(tc, all_queues_share_the_lease_expiry_limit_of_a_tick);
     tcase_add_test(tc, a_purge_deletes_everything_except_dead_letters);
     tcase_add_test(tc, an_oversized_message_fails_alone_or_fails_an_atomic_batch);
-    tcase_add_test(tc, a_consumer_logout_counts_towards_max_deliveries);
+    tcase_add_test(tc, a_consumer_logout_counts_a_delivery_but_dead_letters_nothing);
     tcase_add_test(tc, a_transfer_keeps_the_consumer_of_a_formerly_leased_message);
     suite_add_tcase(suite, tc);
     return suite;
