@@ -20,19 +20,6 @@ timeout_ms(const struct leader_queue *lq)
     return 1000 * lq->queue->settings[SETTING_ACK_TIMEOUT_SECS];
 }
 
-/* Returns the time at which an unacked message was delivered, or now_ms if the replicated state
- * does not have it. That includes a suspect, which may have been sent long after its
- * assignment. */
-static uint64_t
-replicated_delivery_ms(const struct message *m, uint64_t now_ms)
-{
-    if (m->history == NULL)
-        return m->deliveries == 1 ? m->delivery.first_ms : now_ms;
-    const struct msg_history_event *last = &m->history->events[m->history->count - 1];
-    return last->kind == MSG_HISTORY_DELIVERED && !isolation_is_suspect(m) ? last->at_ms
-                                                                           : now_ms;
-}
-
 void
 ack_timeouts_begin(struct broker *b, struct leader_queue *lq)
 {
@@ -42,7 +29,9 @@ ack_timeouts_begin(struct broker *b, struct leader_queue *lq)
         LIST_FOREACH (node,
                       &CONTAINER_OF(n, struct session, in_session_order)->unacked) {
             struct message *m = CONTAINER_OF(node, struct message, in_unacked);
-            m->delivered_ms = min_u64(replicated_delivery_ms(m, now_ms), now_ms);
+            /* A suspect may have been sent long after the time of its assignment. */
+            uint64_t at_ms = isolation_is_suspect(m) ? 0 : msg_history_delivered_ms(m);
+            m->delivered_ms = at_ms == 0 ? now_ms : min_u64(at_ms, now_ms);
         }
     }
     if (timeout_ms(lq) > 0 && lq->queue->counts.in_flight > 0)

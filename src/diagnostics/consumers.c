@@ -7,6 +7,7 @@
 #include "broker/session.h"
 #include "diagnostics/sample.h"
 #include "queue/leased.h"
+#include "queue/message_history.h"
 
 #include <stdlib.h>
 
@@ -58,7 +59,7 @@ count_leases(const struct queue *q, struct poller_rows *found)
             bsearch(&m->poller, found->rows, found->count, sizeof *row, compare_number);
         if (row == NULL)
             continue;
-        uint64_t since_ms = sample_delivered_ms(m);
+        uint64_t since_ms = msg_history_delivered_ms(m);
         found->unattributed--;
         row->in_flight++;
         if (since_ms != 0 &&

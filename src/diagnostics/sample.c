@@ -93,15 +93,7 @@ sample_in_flight_since_ms(const struct session *x)
 {
     if (x->unacked_count == 0)
         return 0;
-    return sample_delivered_ms(
-        CONTAINER_OF(list_first(&x->unacked), struct message, in_unacked));
-}
-
-uint64_t
-sample_delivered_ms(const struct message *m)
-{
-    if (m->history == NULL)
-        return m->deliveries == 1 ? m->delivery.first_ms : 0;
-    const struct msg_history_event *newest = &m->history->events[m->history->count - 1];
-    return newest->kind == MSG_HISTORY_DELIVERED ? newest->at_ms : 0;
+    const struct message *m =
+        CONTAINER_OF(list_first(&x->unacked), struct message, in_unacked);
+    return x->leader != NULL ? m->delivered_ms : msg_history_delivered_ms(m);
 }

@@ -122,8 +122,6 @@ void sample_read_queue(struct queue_sample *f,
 /* Returns the delivery time of the session's oldest in-flight message. Returns 0 if
  * there is no such message or the time is unknown. */
 uint64_t sample_in_flight_since_ms(const struct session *x);
-/* Returns the time at which an in-flight message was delivered, or 0 if it is unknown. */
-uint64_t sample_delivered_ms(const struct message *m);
 
 /* Converts the cluster time now_ms to the time of a majority of the wall clocks. TLS
  * checks certificates against wall clocks, which can differ greatly from cluster time. */

@@ -64,6 +64,15 @@ msg_history_kind_of_reason(enum dead_reason reason)
     return of[reason];
 }
 
+uint64_t
+msg_history_delivered_ms(const struct message *m)
+{
+    if (m->history == NULL)
+        return m->deliveries == 1 ? m->delivery.first_ms : 0;
+    const struct msg_history_event *newest = &m->history->events[m->history->count - 1];
+    return newest->kind == MSG_HISTORY_DELIVERED ? newest->at_ms : 0;
+}
+
 bool
 msg_history_may_be_redriven(const struct message *m)
 {

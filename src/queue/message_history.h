@@ -72,6 +72,8 @@ uint8_t msg_history_kind_of_reason(enum dead_reason reason);
  * in ret_ms. Also works for a message that waits in a dead-letter queue. If the history
  * has no such event, returns 0 and stores the message's ready time. */
 uint8_t msg_history_dead_reason(const struct message *m, uint64_t *ret_ms);
+/* Returns the time at which an in-flight message was delivered, or 0 if it is unknown. */
+uint64_t msg_history_delivered_ms(const struct message *m);
 /* Returns false if the message has certainly never been redriven or moved by a task. */
 bool msg_history_may_be_redriven(const struct message *m);
 /* Returns the static name that replies and filters use for an enum dead_reason, or

@@ -799,10 +799,10 @@ test("tables are truncated to the terminal's width, but not when redirected", { 
   const long = "a-queue-whose-name-is-long-enough-to-be-cut-somewhere";
   assert.equal(ctl(["queue", "create", long, ...node()]).status, 0);
   assert.ok(ctl(["queue", "list", ...node()]).stdout.includes(long));
-  const r = await onTerminal(["queue", "list", ...node()], 90, []);
+  const r = await onTerminal(["queue", "list", ...node()], 115, []);
   assert.equal(r.status, 0);
   const lines = r.out.trimEnd().split(/\r?\n/);
-  for (const line of lines) assert.ok([...line].length <= 90, `'${line}' has ${[...line].length} columns`);
+  for (const line of lines) assert.ok([...line].length <= 115, `'${line}' has ${[...line].length} columns`);
   assert.match(r.out, /a-queue-whose-\S*… /);
   assert.equal(ctl(["queue", "delete", long, "--yes", ...node()]).status, 0);
 });

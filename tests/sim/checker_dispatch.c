@@ -85,6 +85,8 @@ dispatch_check_return(struct sim *s,
 {
     if (back->history_kind != MSG_HISTORY_TIMED_OUT)
         return;
+    if (m->queue->leader != NULL)
+        links_timed_out(s, &m->id);
     uint64_t since_ms = m->history == NULL
                             ? m->delivery.first_ms
                             : m->history->events[m->history->count - 1].at_ms;

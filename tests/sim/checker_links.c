@@ -91,14 +91,11 @@ reported_delivery(struct sim *s, const struct sim_conn *conn, const struct deliv
     s->counts.linked++;
 }
 
-static void
-reported_revocation(struct sim *s,
-                    const struct sim_conn *conn,
-                    const struct revocation *n)
+void
+links_timed_out(struct sim *s, const struct uuid *id)
 {
-    for (uint64_t i = 0; n->cause == REVOKED_TIMED_OUT && i < s->linked_count; i++)
-        if (s->linked[i].consumer == conn->number &&
-            uuid_compare(&s->linked[i].id, &n->id) == 0)
+    for (uint64_t i = 0; i < s->linked_count; i++)
+        if (uuid_compare(&s->linked[i].id, id) == 0)
             s->linked[i].consumer = 0;
 }
 
@@ -143,8 +140,9 @@ links_reported(struct sim *s, const struct sim_conn *conn, const struct rpc_msg 
 {
     if (rpc->kind == RPC_DELIVERY)
         reported_delivery(s, conn, CONTAINER_OF(rpc, struct delivery, rpc));
-    if (rpc->kind == RPC_REVOCATION)
-        reported_revocation(s, conn, CONTAINER_OF(rpc, struct revocation, rpc));
+    if (rpc->kind == RPC_REVOCATION &&
+        CONTAINER_OF(rpc, struct revocation, rpc)->cause == REVOKED_TIMED_OUT)
+        links_timed_out(s, &CONTAINER_OF(rpc, struct revocation, rpc)->id);
     if (rpc->kind > RPC_REFUSED)
         return;
     const struct request *r = CONTAINER_OF(rpc, struct request, rpc);

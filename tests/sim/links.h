@@ -64,6 +64,8 @@ struct linked *links_message(struct sim *s, uint64_t number);
 /* Checks an RPC message that a broker sends to a connected client. */
 void
 links_reported(struct sim *s, const struct sim_conn *conn, const struct rpc_msg *rpc);
+/* Records that the delivery of this message has timed out. Its client may never learn that. */
+void links_timed_out(struct sim *s, const struct uuid *id);
 /* Checks a delivery when it leaves the client's node. */
 void links_passed(struct sim *s, const struct sim_conn *conn, const struct delivery *d);
 /* Checks a delivery when it reaches the client application. */
