@@ -5,7 +5,7 @@ import { fork } from "node:child_process";
 import { after, afterEach, before, test } from "node:test";
 import { Connection } from "./amqp.mjs";
 import { succeeds } from "./fixture.mjs";
-import { Client, Cluster, root, until } from "./lib.mjs";
+import { Client, Cluster, printed, root, until } from "./lib.mjs";
 import { scrape, value } from "./monitoring.mjs";
 import { HttpConnection, elements, sqsRequest } from "./sqs_smq.mjs";
 
@@ -76,7 +76,7 @@ test("a paused queue accepts publishes, and delivers them in no protocol until i
 
   assert.equal(ctl("queue", "resume", "paused").paused, false);
   await until(() => worker.bodies.length === 3);
-  assert.match(JSON.stringify(ctl("audit", "paused")), /"queue\.pause".*"queue\.resume"|"queue\.resume".*"queue\.pause"/);
+  assert.match(printed("--socket", node.socket, "audit", "paused"), /queue\.pause.*queue\.resume/s);
 });
 
 test("queue pause on a subscription stops delivery, but not the messages of its topic", async () => {
