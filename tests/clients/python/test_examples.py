@@ -40,6 +40,7 @@ class Examples(Case):
         self.assertIn("finished the report", output)
         self.expect_counters(reports, messages=0)
 
+    @long
     def test_outbox_and_async_worker(self):
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
         database, before_relay = directory / "shop.db", directory / "copy.db"

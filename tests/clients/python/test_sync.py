@@ -39,7 +39,9 @@ class Threads(Case):
                 # One timeout for each pair of messages would take 42 minutes.
                 with self.assertRaises(holdfast.PublishManyError) as caught:
                     client.queue("jobs").publish_many(["a"] * 100_000)
-        self.assertEqual({error.code for error in caught.exception.results}, {holdfast.Code.TIMEOUT})
+        error = pickle.loads(pickle.dumps(caught.exception))
+        self.assertEqual({result.code for result in error.results}, {holdfast.Code.TIMEOUT})
+        self.assertLess(len(repr(error)), 500)
 
     def test_a_call_that_would_deadlock_raises_an_error(self):
         errors = SimpleQueue()
@@ -135,6 +137,7 @@ class Processes(Case):
         self.assertEqual(output, "[0, 0, 0]\n['connected']\n")
         self.expect_counters(messages=2 + 3 * 111, producers=4)
 
+    @long
     def test_a_child_does_not_keep_the_connection_of_a_dead_parent_open(self):
         process = self.script("""
             queue.consume(print)
@@ -149,6 +152,7 @@ class Processes(Case):
         process.popen.kill()
         self.expect_counters(subscribers=0)
 
+    @long
     def test_a_signal_to_a_handlers_child_ends_only_that_child(self):
         process = self.script("""
             import multiprocessing
@@ -200,6 +204,7 @@ class Processes(Case):
         self.assertEqual(process.finish(), "started\ndraining\nfinished\nreturned\n")
         self.expect_counters(messages=1, unacknowledged=0, saved_sessions=0)
 
+    @long
     def test_a_second_signal_requeues_the_message_of_a_hung_handler_and_exits(self):
         process = self.start_busy_worker()
         process.popen.terminate()

@@ -40,7 +40,9 @@ class UsageError(HoldfastError):
 
     def __init__(self, reason: str) -> None:
         super().__init__(Code.INVALID, reason)
-        self.args = (reason,)  # pickle passes args to the constructor
+
+    def __reduce__(self) -> tuple[type, tuple[object, ...]]:
+        return type(self), (self.reason,)
 
 
 class PublishManyError(HoldfastError):
@@ -52,8 +54,10 @@ class PublishManyError(HoldfastError):
     def __init__(self, results: list[str | HoldfastError]) -> None:
         errors = [result for result in results if isinstance(result, HoldfastError)]
         super().__init__(errors[0].code, f"{len(errors)} of {len(results)} messages failed: {errors[0].reason}")
-        self.args = (results,)  # pickle passes args to the constructor
         self.results = results
+
+    def __reduce__(self) -> tuple[type, tuple[object, ...]]:
+        return type(self), (self.results,)
 
 
 def check(condition: object, reason: str, code: Code = Code.INVALID) -> None:

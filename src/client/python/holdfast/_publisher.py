@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from ._connection import Connection, Frame, to_json
-from ._errors import Code, HoldfastError, PublishManyError, check
+from ._errors import Code, HoldfastError, PublishManyError
 from ._options import to_seconds
 from ._outgoing import Body, Outgoing, PublishOptions, to_frame
 from ._reconnector import Cluster, Reconnector
@@ -87,6 +87,7 @@ class Publisher:
         """Publishes the messages in order. After the first timeout, the messages that are left fail without a wait."""
         outcomes: list[asyncio.Future[str] | HoldfastError] = []
         has_timed_out = False
+        skipped = HoldfastError(Code.TIMEOUT, "the message was not sent, because an earlier one timed out")
 
         def observe(result: asyncio.Future[str]) -> None:
             nonlocal has_timed_out
@@ -95,9 +96,11 @@ class Publisher:
 
         try:
             for message in messages:
+                if has_timed_out:
+                    outcomes.append(skipped)
+                    continue
                 own = message if isinstance(message, Outgoing) else Outgoing(message)
                 try:
-                    check(not has_timed_out, "the message was not sent, because an earlier one timed out", Code.TIMEOUT)
                     result = await self.submit(own.body, {**options, **own.options}, timeout)
                     result.add_done_callback(observe)
                     outcomes.append(result)

@@ -28,6 +28,7 @@ WARN_AFTER_SECS = 5  # failed connection attempts are logged as a warning when t
 WARNING_INTERVAL_SECS = 60
 DECLARE_PROPAGATION_SECS = 5  # the time that another node may need to learn of a declared queue
 CANNOT_RESUME = 109
+INVALID_CAPACITY = 300
 TOO_MANY_CONNECTIONS = 620
 TRANSIENT_CODES = {CANNOT_RESUME, *range(500, 506), TOO_MANY_CONNECTIONS, Code.CONNECTION}
 
@@ -143,7 +144,7 @@ class Reconnector:
         return error.code in TRANSIENT_CODES
 
     def _explain(self, error: HoldfastError) -> HoldfastError:
-        """Adds the names that the server's reason lacks."""
+        """Adds the names and the advice that the server's reason lacks."""
         key = f"the access key {self._cluster.key_id!r}"
         if error.code == Code.WRONG_LOGIN:
             reason = f"the server rejected {key}: it does not exist, or the secret is wrong"
@@ -151,6 +152,8 @@ class Reconnector:
             reason = f"{key} is not permitted to use {self._label}: {error.reason}"
         elif error.code == Code.NO_SUCH_QUEUE and self._queue:
             reason = f"the queue {self._label} does not exist: create it with client.declare_queue({self._label})"
+        elif error.code == INVALID_CAPACITY:
+            reason = f"concurrency (times max_size for batches) exceeds the max-subscriber-capacity of {self._label}"
         else:
             return error
         return HoldfastError(error.code, reason)
