@@ -423,7 +423,7 @@ static const struct mutant mutants[] = {
              "4000 transfer -, 5000 transfer -, 6000 transfer -, 7000 transfer -, "
              "8000 transfer -, 9000 transfer -"},
     /* The mutants of pausing, ack timeouts and isolation. */
-    {.name = "pause-ignored",
+    {.name = "queue-pause",
      .what = "the leader dispatches the messages of a paused queue",
      .broken = BROKEN_QUEUE_PAUSE},
     {.name = "ack-timeout-late",
