@@ -179,17 +179,30 @@ broker_stop_leading(struct broker *b)
     b->is_leading = false;
 }
 
+/* Handles one of the timers of a queue that make messages ready for delivery. */
+static void
+expire_and_dispatch(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
+{
+    if (kind == TIMER_DELAY)
+        delays_expire(b, lq);
+    else if (kind == TIMER_SAVED)
+        sessions_expire(b, lq);
+    else if (kind == TIMER_LEASES)
+        leases_expire(b, lq);
+    else
+        ack_timeouts_expire(b, lq);
+    dispatch(b, lq);
+}
+
 static void
 fire(struct broker *b, struct timer *timer)
 {
     switch (timer->kind) {
     case TIMER_DELAY:
-        delays_expire(b, timer->owner);
-        dispatch(b, timer->owner);
-        break;
     case TIMER_SAVED:
-        sessions_expire(b, timer->owner);
-        dispatch(b, timer->owner);
+    case TIMER_LEASES:
+    case TIMER_ACKS:
+        expire_and_dispatch(b, timer->owner, timer->kind);
         break;
     case TIMER_STATS:
         stats_row(b, timer->owner);
@@ -199,14 +212,6 @@ fire(struct broker *b, struct timer *timer)
         break;
     case TIMER_NOTIFICATION:
         notifications_send(b, timer->owner);
-        break;
-    case TIMER_LEASES:
-        leases_expire(b, timer->owner);
-        dispatch(b, timer->owner);
-        break;
-    case TIMER_ACKS:
-        ack_timeouts_expire(b, timer->owner);
-        dispatch(b, timer->owner);
         break;
     case TIMER_RESTRICTION:
         consumer_restriction_expired(b, timer->owner);
