@@ -171,12 +171,21 @@ groups:
 
   - name: holdfast-queues
     rules:
+      # The leader sets the gauge after 15 seconds of failures. The range covers a change of leader, after which the
+      # failures are counted anew.
+      - alert: HoldfastDeliveriesFailing
+        expr: max by (queue) (max_over_time(holdfast_queue_failing[2m])) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: Deliveries from queue {{ $labels.queue }} are failing and nothing is acknowledged
+          description: '{{ range printf "holdfast_queue_failing{queue=%q} == 1" $labels.queue | query }}Latest cause: {{ .Labels.cause }}. {{ end }}holdfastctl problems shows the consumer''s failure reason. Check the consumers'' logs, and run holdfastctl queue pause {{ $labels.queue }} to save the messages'' attempts.'
+
       - alert: HoldfastDeadLetters
         expr: sum by (queue) (increase(holdfast_queue_dead_lettered_total[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: Messages in queue {{ $labels.queue }} are being dead-lettered
-          description: Consumers rejected the messages, or the messages reached the delivery limit or are corrupt. Inspect the dead letters in the console.
+          description: Consumers rejected the messages, or the messages reached the delivery limit or are corrupt. Inspect the dead letters in the console or with holdfastctl dlq groups.
 
       # Adjust this to the time that a message may wait for a consumer.
       - alert: HoldfastBacklogOld
@@ -185,7 +194,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The oldest message in queue {{ $labels.queue }} has been waiting for {{ $value }} s
-          description: The queue has too few consumers, or its consumers are not acknowledging messages.
+          description: The queue is paused, has too few consumers, or has consumers that do not acknowledge messages. holdfastctl problems names the cause.
 
       - alert: HoldfastQueueNearlyFull
         expr: max by (queue) (sum by (queue, instance) (holdfast_queue_messages) / on (queue, instance) holdfast_queue_messages_limit) > 0.8 or max by (queue) (holdfast_queue_bytes / holdfast_queue_bytes_limit) > 0.8 or max by (queue) (holdfast_queue_resident_bytes / holdfast_queue_resident_limit_bytes) > 0.9
@@ -193,7 +202,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Queue {{ $labels.queue }} is more than 80% full
-          description: When the queue is full, publishes fail with code 210 or 211.
+          description: When the queue is full, publishes fail with code 210 or 211. Dead letters and retrying and delayed messages count too. holdfastctl problems shows what fills the queue.
 
       - alert: HoldfastPublishesRejected
         expr: sum by (queue, reason) (increase(holdfast_queue_rejected_total{reason!~"invalid|too_large"}[5m])) > 0

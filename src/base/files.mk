@@ -20,6 +20,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/log_limit.c src/base/log_limit.h \
 	src/base/mailbox.c src/base/mailbox.h \
 	src/base/map.c src/base/map.h \
+	src/base/mask.c src/base/mask.h \
 	src/base/mem.c src/base/mem.h \
 	src/base/minmax.h \
 	src/base/nearest.c src/base/nearest.h \

@@ -269,6 +269,8 @@ bool broker_is_verifying(struct broker *b, uint64_t conn);
 struct queue_live {
     /* The values that the admin command getlivestats reports. */
     uint64_t columns[STATS_COLUMNS];
+    /* The messages that are waiting for a retry. columns[STATS_DELAYED] includes them. */
+    uint64_t retrying;
     uint64_t copy_publishers;
     uint64_t copy_subscribers;
     /* The number of logged-in clients, which the max-tasks setting limits. */

@@ -15,6 +15,7 @@ static const char *
 check_delayed(const struct broker *b, const struct leader_queue *lq)
 {
     uint64_t marked = 0;
+    uint64_t retrying = 0;
     const struct message *m = waiting_first(lq->queue);
     for (; m != NULL; m = waiting_next(m)) {
         bool is_marked = m->sent_seq == MARK_DELAYED;
@@ -25,7 +26,10 @@ check_delayed(const struct broker *b, const struct leader_queue *lq)
         if (m->ready_ms <= b->clock.time_ms && is_marked && !lq->is_scanning_due)
             return "a message is still marked as delayed after its delay ended";
         marked += is_marked;
+        retrying += is_marked && message_own_deliveries(m) > 0;
     }
+    if (retrying != lq->retrying)
+        return "the count of retrying messages is wrong";
     if (marked != lq->delayed)
         return "the count of delayed messages is wrong";
     if (marked > 0 && !heap_is_linked(&lq->timers[TIMER_DELAY].node))

@@ -33,6 +33,7 @@ delay_message_waits(struct broker *b, struct leader_queue *lq, struct message *m
         return;
     m->sent_seq = MARK_DELAYED;
     lq->delayed++;
+    lq->retrying += message_own_deliveries(m) > 0;
     struct timer *timer = &lq->timers[TIMER_DELAY];
     if (!heap_is_linked(&timer->node) || timer->node.at > m->ready_ms)
         timer_set(b, timer, m->ready_ms);
@@ -46,6 +47,7 @@ delay_message_leaves(struct leader_queue *lq, struct message *m)
     assert(lq->delayed > 0);
     m->sent_seq = 0;
     lq->delayed--;
+    lq->retrying -= message_own_deliveries(m) > 0;
 }
 
 /* A scan covers the ready times up to the moment at which it started. Messages that
@@ -75,6 +77,12 @@ uint64_t
 delays_count(const struct broker *b, const struct leader_queue *lq)
 {
     return lq->delayed + backlog_count_delayed(lq->queue, b->clock.time_ms);
+}
+
+uint64_t
+delays_count_retrying(const struct broker *b, const struct leader_queue *lq)
+{
+    return lq->retrying + backlog_count_retrying(lq->queue, b->clock.time_ms);
 }
 
 void

@@ -21,6 +21,9 @@ void delays_expire(struct broker *b, struct leader_queue *lq);
 /* Returns the number of delayed messages, including an estimate for those that are paged
  * out. O(segments). */
 uint64_t delays_count(const struct broker *b, const struct leader_queue *lq);
+/* Returns how many of the messages that delays_count() counts are waiting for a retry, which
+ * means that the queue has delivered them before. O(segments). */
+uint64_t delays_count_retrying(const struct broker *b, const struct leader_queue *lq);
 /* Marks and counts the queue's delayed messages at the start of a leader epoch. */
 void delays_begin(struct broker *b, struct leader_queue *lq);
 

@@ -31,6 +31,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/dispatch.c src/broker/dispatch.h \
 	src/broker/events.c src/broker/events.h \
 	src/broker/expiry.c src/broker/expiry.h \
+	src/broker/failures.c src/broker/failures.h \
 	src/broker/fanout.c src/broker/fanout.h \
 	src/broker/gateways.h \
 	src/broker/internal.h \

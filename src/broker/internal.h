@@ -29,6 +29,7 @@
 #include "broker/clock.h"
 #include "broker/dispatch.h"
 #include "broker/events.h"
+#include "broker/failures.h"
 #include "broker/pager.h"
 #include "broker/parked.h"
 #include "broker/poller.h"
@@ -119,6 +120,8 @@ struct leader_queue {
      * clients. They count towards the queue's memory limit. */
     uint64_t presettled_bytes;
     uint64_t delayed;
+    uint64_t retrying; /* The delayed messages that this queue has delivered before. */
+    struct failures failures;
     /* True while the scan for delays that have ended is unfinished. */
     bool is_scanning_due;
     struct waiting_walk due;

@@ -110,6 +110,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     backfill_fini(b, &lq->backfill);
     pager_queue_fini(b, lq);
     delays_end(b, lq);
+    failures_clear(lq);
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
          n = tree_next(n)) {
         struct session *x = CONTAINER_OF(n, struct session, in_session_order);

@@ -20,7 +20,15 @@ on_requeued(void *ctx, struct message *m)
     struct broker *b = ctx;
     struct leader_queue *lq = leader_queue_of(m->queue);
     delay_message_waits(b, lq, m);
+    failures_message_waits(m, b->clock.time_ms);
     dispatch_soon(b, lq);
+}
+
+static void
+on_counted(void *ctx, const struct message *m, uint8_t kind)
+{
+    const struct broker *b = ctx;
+    failures_add(m, kind, b->clock.time_ms);
 }
 
 static void
@@ -39,6 +47,7 @@ requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms)
         .dead_order = target == NULL ? 0 : target->next_order,
         .waits_cb = on_requeued,
         .dead_letter_cb = on_dead_lettered,
+        .counts_cb = on_counted,
         .ctx = b,
     };
 }
@@ -62,6 +71,8 @@ return_one(struct broker *b, struct message *m, const struct record_return *back
     record.queue = q->number;
     record.back = *back;
     record.back.dead_order = how.dead_order;
+    if (back->cause == RETURN_INTERRUPTED)
+        how.counts_cb = NULL; /* The delivery counts, but it has not failed. */
     message_return(b->state, m, &record.back, &how);
     requeue_end(q, &how);
     q->totals.requeued++;

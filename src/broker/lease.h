@@ -24,7 +24,7 @@ void leases_expire(struct broker *b, struct leader_queue *lq);
 void leases_schedule(struct broker *b, struct leader_queue *lq);
 
 /* Returns the parameters for requeuing messages of q at timestamp_ms. Its callbacks
- * count delayed messages, and schedule dispatches and dead-letter notifications. */
+ * count delayed messages and failed deliveries, and schedule dispatches and dead-letter notifications. */
 struct requeue
 requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms);
 /* Completes a requeue that used the parameters from requeue_begin(). Adds the number of

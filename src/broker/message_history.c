@@ -36,8 +36,9 @@ state_name(const struct message *m, uint64_t now_ms)
         [MESSAGE_UNACKED] = "in_flight", [MESSAGE_DEAD] = "dead",
         [MESSAGE_LEASED] = "in_flight",
     };
-    bool is_delayed = m->state == MESSAGE_WAITING && m->ready_ms > now_ms;
-    return is_delayed ? "delayed" : names[m->state];
+    if (m->state == MESSAGE_WAITING && m->ready_ms > now_ms)
+        return message_own_deliveries(m) > 0 ? "retrying" : "delayed";
+    return names[m->state];
 }
 
 const struct message *

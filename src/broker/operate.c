@@ -293,6 +293,8 @@ broker_pause_queue(struct broker *b, const struct queue *q, bool is_paused)
     operate_apply(b, &record);
     if (is_paused)
         dispatch_pause(b, leader_queue_of(q));
+    /* The operator has reacted, so only later failures show that the consumers are still broken. */
+    failures_clear(leader_queue_of(q));
     dispatch(b, leader_queue_of(q));
 }
 

@@ -28,7 +28,7 @@ struct bulk {
     const struct uuid *only;
     uint64_t before_ms; /* Selects messages dead-lettered before this time. */
     struct slice key;
-    /* If not NULL, selects messages whose last failure reason from a consumer equals
+    /* If not NULL, selects messages whose last failure reason from a consumer, or its masked form, equals
      * this text. An empty text selects those without a reason. */
     const struct slice *text;
     uint32_t max; /* The maximum number of messages, or 0 for no limit. */

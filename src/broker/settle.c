@@ -54,6 +54,10 @@ settle_message(struct broker *b,
     totals->acked += is_ack;
     totals->nacked += !is_ack;
     totals->dead_for[DEAD_NACK] += !is_ack;
+    if (is_ack)
+        failures_clear(lq);
+    else
+        failures_add(m, MSG_HISTORY_NACKED, b->clock.time_ms);
     if (m->fields.durability == 0) {
         message_remove(b->state, m);
         return b->volatile_batch;
@@ -140,6 +144,8 @@ settle_handle(struct broker *b, struct client *c, struct request *r)
     }
     consumer_message_leaves(c->consumer, m);
     uint64_t required_batch = apply_outcome(b, m, &r->settle);
+    if (r->settle.reason != NULL)
+        failures_set_text(c->lq, r->settle.reason);
     if (r->settle.reason != NULL && store_reason(b, c->lq->queue, &r->settle))
         required_batch = batch_open_number(b);
     reply_id(b, c, r, &r->settle.id, required_batch);

@@ -214,6 +214,7 @@ broker_queue_live(const struct broker *b,
     struct leader_queue empty = {.queue = (struct queue *)(uintptr_t)q};
     const struct leader_queue *lq = b->is_leading ? leader_queue_of(q) : &empty;
     leader_queue_live(b, lq, ret_live->columns);
+    ret_live->retrying = delays_count_retrying(b, lq);
     ret_live->copy_publishers = lq->logged_in[QUEUE_COPY][ROLE_PUBLISHER];
     ret_live->copy_subscribers = lq->logged_in[QUEUE_COPY][ROLE_SUBSCRIBER];
     ret_live->tasks = lq->tasks;

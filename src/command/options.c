@@ -239,3 +239,13 @@ option_read_term(const char *terms, char *ret_term)
     *ret_term = '\0';
     return next;
 }
+
+const char *
+option_filter_text(const char *filter)
+{
+    while (filter != NULL && strncmp(filter, FILTER_TEXT, strlen(FILTER_TEXT)) != 0) {
+        filter += option_term_size(filter);
+        filter = *filter == ',' ? filter + 1 : NULL;
+    }
+    return filter;
+}

@@ -99,6 +99,12 @@ const struct parameter *option_find(struct slice name, enum option_scope program
 /* Parses a decimal integer without a sign. Returns false if text is not one. */
 bool option_read_number(const char *text, uint64_t *ret_number) MUST_USE;
 
+#define FILTER_TEXT "text="
+
+/* Returns a pointer to the term FILTER_TEXT in the value of --filter, or NULL if `filter` is NULL
+ * or has no such term. The term's value is the entire rest of the filter, including commas. */
+const char *option_filter_text(const char *filter);
+
 /* Checks text against the type, range and choices of p. If it is invalid, writes a
  * message to ret_error and returns false. */
 bool parameter_check(const struct parameter *p,

@@ -43,7 +43,9 @@ static enum ctl_exit
 check_filter(const struct options *o, const struct command_def *c)
 {
     struct bytes members = {0};
-    enum ctl_exit code = filter_put(o, strcmp(c->noun, "dlq") == 0, &members);
+    bool is_dead = strcmp(c->noun, "dlq") == 0 ||
+                   (o->message_state != NULL && strcmp(o->message_state, "dead") == 0);
+    enum ctl_exit code = filter_put(o, is_dead, &members);
     bytes_fini(&members);
     return code;
 }

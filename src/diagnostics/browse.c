@@ -7,6 +7,7 @@
 #include "broker/scan.h"
 #include "protocol/content/content.h"
 #include "queue/backlog.h"
+#include "queue/bulk.h"
 #include "queue/envelope.h"
 #include "queue/message_history.h"
 
@@ -18,7 +19,7 @@
 #define BODY_BYTES       (64u << 10)
 #define ATTRIBUTES_BYTES (32u << 10)
 
-static const char *const STATE_NAMES[BROWSE_STATES] = {"waiting", "delayed",
+static const char *const STATE_NAMES[BROWSE_STATES] = {"waiting", "delayed", "retrying",
                                                        "in_flight", "dead"};
 
 struct decoded {
@@ -66,7 +67,9 @@ state_of(const struct queue *q, const struct message *m, uint64_t now_ms)
         return BROWSE_DEAD;
     if (m->state != MESSAGE_WAITING)
         return BROWSE_IN_FLIGHT;
-    return m->ready_ms > now_ms ? BROWSE_DELAYED : BROWSE_WAITING;
+    if (m->ready_ms <= now_ms)
+        return BROWSE_WAITING;
+    return message_own_deliveries(m) > 0 ? BROWSE_RETRYING : BROWSE_DELAYED;
 }
 
 static void
@@ -111,7 +114,9 @@ put_fields(struct json_writer *w,
     json_put_u64(w, "priority", m->fields.priority);
     if (m->fields.key_size > 0)
         json_put_text(w, "key", utf8_prefix(message_key(m), LIMIT_KEY_BYTES));
-    if (state == BROWSE_DELAYED)
+    if (state != BROWSE_DEAD && m->delivery.retries > 0)
+        json_put_u64(w, "retries", m->delivery.retries);
+    if (state == BROWSE_DELAYED || state == BROWSE_RETRYING)
         json_put_u64(w, "ready_ms", m->ready_ms);
     if (state == BROWSE_IN_FLIGHT && m->state == MESSAGE_UNACKED)
         json_put_u64(w, "session", m->consumer->number);
@@ -135,6 +140,29 @@ contains(struct slice text, struct slice part)
            memmem(text.data, text.size, part.data, part.size) != NULL;
 }
 
+static bool
+passes_filter(const struct bulk *filter, const struct message *m)
+{
+    if (filter == NULL)
+        return true;
+    const struct record_bulk rule = {.states = UINT8_MAX,
+                                     .reasons = filter->reasons,
+                                     .before_ms = filter->before_ms,
+                                     .key = filter->key};
+    return bulk_matches(&rule, m) && msg_history_has_text(m, filter->text);
+}
+
+/* Appends a message's id, delivery count and failure reason as a line of text. */
+static void
+print_message(struct bytes *out, const struct decoded *o)
+{
+    struct slice text = msg_history_text(o->m);
+    bytes_printf(out, "%s  deliveries %u%s", o->id, o->m->deliveries,
+                 text.size > 0 ? "  " : "");
+    bytes_put_slice(out, text);
+    bytes_put_u8(out, '\n');
+}
+
 /* Writes the message and returns true if it matches the search text. */
 static bool
 put_if_matching(struct json_writer *w,
@@ -143,6 +171,8 @@ put_if_matching(struct json_writer *w,
 {
     struct slice match = search->match;
     struct decoded o;
+    if (!passes_filter(search->filter, m))
+        return false;
     decoded_init(&o, m);
     bool is_match = match.size == 0 || contains(slice_from_text(o.id), match) ||
                     contains(message_key(m), match) ||
@@ -154,6 +184,8 @@ put_if_matching(struct json_writer *w,
         put_body(w, &o, PREVIEW_BYTES);
         json_object_end(w);
     }
+    if (is_match && search->text != NULL)
+        print_message(search->text, &o);
     decoded_fini(&o);
     return is_match;
 }
@@ -163,7 +195,8 @@ total_of(const struct state *s, const struct broker *b, const struct search *sea
 {
     struct queue_sample f = {0};
     sample_read_queue(&f, s, b, search->queue, broker_cluster_time_ms(b));
-    const uint64_t totals[BROWSE_STATES] = {f.waiting, f.delayed, f.in_flight, f.dead};
+    const uint64_t totals[BROWSE_STATES] = {f.waiting, f.delayed, f.retrying,
+                                            f.in_flight, f.dead};
     return totals[search->state];
 }
 
@@ -198,7 +231,7 @@ put_message_cb(void *ctx, struct message *m)
 }
 
 /* Returns true if some segment of q has both delayed and ready messages. The numbers of
- * waiting and of delayed messages are then estimates. */
+ * waiting, delayed and retrying messages are then estimates. */
 static bool
 has_estimated_totals(const struct queue *q, uint64_t now_ms)
 {
@@ -225,8 +258,9 @@ browse_put_page(struct json_writer *w,
     struct scan_progress progress;
     json_put_string(w, "queue", q->name);
     json_put_string(w, "state", STATE_NAMES[search->state]);
-    json_put_u64(w, "total", page.unseen);
-    if (search->state <= BROWSE_DELAYED && has_estimated_totals(q, page.now_ms))
+    const uint64_t total = page.unseen;
+    json_put_u64(w, "total", total);
+    if (search->state <= BROWSE_RETRYING && has_estimated_totals(q, page.now_ms))
         page.unseen = UINT64_MAX;
     range.after = search->after;
     range.is_resident_only = search->state == BROWSE_IN_FLIGHT || page.unseen == 0;
@@ -234,11 +268,15 @@ browse_put_page(struct json_writer *w,
     enum status status = scan_range(b, &range, put_message_cb, &page, &progress);
     json_array_end(w);
     json_put_u64(w, "scanned", page.scanned);
+    char next[UUID_TEXT_SIZE + 1] = "";
     if (page.unseen > 0 && !progress.is_end) {
-        char id[UUID_TEXT_SIZE + 1] = "";
-        uuid_format(&progress.seen, id);
-        json_put_string(w, "next", id);
+        uuid_format(&progress.seen, next);
+        json_put_string(w, "next", next);
     }
+    if (search->text != NULL)
+        bytes_printf(search->text, "listed %u of the %llu messages in the state %s%s%s",
+                     page.found, (unsigned long long)total, STATE_NAMES[search->state],
+                     next[0] != '\0' ? "; continue with --after " : "", next);
     return status;
 }
 

@@ -4,6 +4,7 @@
 #define HF_DIAGNOSTICS_BROWSE_H
 
 #include "base/json.h"
+#include "broker/operate.h"
 #include "diagnostics/sample.h"
 
 #define SEARCH_COUNT_MAX   100
@@ -15,6 +16,7 @@
 enum browse_state {
     BROWSE_WAITING,
     BROWSE_DELAYED,
+    BROWSE_RETRYING,
     BROWSE_IN_FLIGHT,
     BROWSE_DEAD,
     BROWSE_STATES
@@ -25,6 +27,10 @@ struct search {
     enum browse_state state;
     /* The text to find in the id, message key, body or reason. Empty matches all. */
     struct slice match;
+    /* Further conditions, or NULL. Only its reasons, before_ms, key and text apply. */
+    const struct bulk *filter;
+    /* If not NULL, the page is also appended to this buffer as text for a terminal. */
+    struct bytes *text;
     /* The id to continue after, or NULL to start at the oldest. */
     const struct uuid *after;
     uint32_t count; /* The page size, 1 to SEARCH_COUNT_MAX. */

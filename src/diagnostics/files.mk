@@ -12,6 +12,7 @@ src_diagnostics_libdiagnostics_a_SOURCES = \
 	src/diagnostics/problems.c src/diagnostics/problems.h \
 	src/diagnostics/ranking.c src/diagnostics/ranking.h \
 	src/diagnostics/rates.c src/diagnostics/rates.h \
+	src/diagnostics/reasons.c src/diagnostics/reasons.h \
 	src/diagnostics/report.c src/diagnostics/report.h \
 	src/diagnostics/sample.c src/diagnostics/sample.h \
 	src/diagnostics/walk.c src/diagnostics/walk.h

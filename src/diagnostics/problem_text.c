@@ -1,16 +1,20 @@
 /* Builds problem texts, with one function for each kind of problem. */
 #include "diagnostics/problem_text.h"
 
+#include "base/mem.h"
+#include "base/minmax.h"
 #include "base/text.h"
 #include "broker/session.h"
 #include "diagnostics/consumers.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/groups.h"
 #include "diagnostics/rates.h"
+#include "diagnostics/reasons.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define SAMPLE_MESSAGES 100 /* The messages scanned to find a dominant key or reason. */
 #define QUOTE_BYTES     80
@@ -87,6 +91,19 @@ put_quoted(struct bytes *out, struct slice text)
     bytes_put_text(out, prefix.size < text.size ? "...\"" : "\"");
 }
 
+/* Appends advice to the recommended action, and replaces each NAME in it with the queue's
+ * name. */
+static void
+advise(struct problem_text *s, const struct problem_subject *of, const char *advice)
+{
+    const char *at;
+    while (of->name != NULL && (at = strstr(advice, "NAME")) != NULL) {
+        bytes_printf(&s->next, "%.*s%s", (int)(at - advice), advice, of->name);
+        advice = at + strlen("NAME");
+    }
+    bytes_put_text(&s->next, advice);
+}
+
 /* --- The cluster and its nodes --- */
 
 static uint32_t
@@ -106,10 +123,11 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->cause, "It can reach %u of %s, including itself. A quorum is %u.",
                  c->voters_connected, counted(c->voters, "voting node").text,
                  majority(c));
-    s->next = c->voters_connected < majority(c)
-                  ? "Start the nodes that are down, or repair the network between them."
-                  : "An election takes a few seconds. If this persists, check the "
-                    "nodes' logs.";
+    advise(s, of,
+           c->voters_connected < majority(c)
+               ? "Start the nodes that are down, or repair the network between them."
+               : "An election takes a few seconds. If this persists, check the "
+                 "nodes' logs.");
 }
 
 static void
@@ -118,7 +136,9 @@ no_disk_space(struct problem_text *s, const struct problem_subject *of)
     bytes_put_text(&s->text, "Durable messages are being rejected.");
     bytes_printf(&s->cause, "Storing them requires free disk space on %u of %s.",
                  majority(of->cluster), counted(of->cluster->voters, "node").text);
-    s->next = "Free some disk space, or let consumers empty the queues.";
+    advise(s, of,
+           "Free some disk space, or empty the queues that have the most bytes on disk "
+           "in 'holdfastctl queue list'. Their dead letters use space too.");
 }
 
 static void
@@ -138,7 +158,7 @@ time_skew(struct problem_text *s, const struct problem_subject *of)
         bytes_put_text(&s->cause,
                        "The clocks have moved forward. Cluster time will step "
                        "forward to them within seconds.");
-    s->next = "Check that time synchronisation works on every node.";
+    advise(s, of, "Check that time synchronisation works on every node.");
 }
 
 static void
@@ -152,8 +172,9 @@ node_down(struct problem_text *s, const struct problem_subject *of)
     if (c->voters_connected == majority(c))
         bytes_put_text(&s->cause,
                        " The cluster will lose its quorum if another voter fails.");
-    s->next =
-        "Start the node or check its network. If it is permanently lost, replace it.";
+    advise(
+        s, of,
+        "Start the node or check its network. If it is permanently lost, replace it.");
 }
 
 static void
@@ -167,7 +188,7 @@ node_behind(struct problem_text *s, const struct problem_subject *of)
                    : h[HEALTH_DISK_SLOW] != 0
                        ? "Its disk is slow."
                        : "It is catching up, or its machine or network is slow.");
-    s->next = "Do not stop another node until this node has caught up.";
+    advise(s, of, "Do not stop another node until this node has caught up.");
 }
 
 static void
@@ -180,7 +201,7 @@ disk_full(struct problem_text *s, const struct problem_subject *of)
     bytes_put_u8(&s->text, '.');
     bytes_put_text(&s->cause, "The log is using its reserved space. Publishing stops "
                               "if no quorum has free disk space.");
-    s->next = "Free some space on that disk, or enlarge it.";
+    advise(s, of, "Free some space on that disk, or enlarge it.");
 }
 
 static void
@@ -196,7 +217,7 @@ disk_filling(struct problem_text *s, const struct problem_subject *of)
     if (of->growing[0].name == NULL) {
         bytes_put_text(&s->cause,
                        "No queue or topic has grown on disk in the last minute.");
-        s->next = "Look for other programs that write to the disk, or enlarge it.";
+        advise(s, of, "Look for other programs that write to the disk, or enlarge it.");
         return;
     }
     bytes_put_text(&s->cause, "The fastest growth per hour is in ");
@@ -204,8 +225,9 @@ disk_filling(struct problem_text *s, const struct problem_subject *of)
         bytes_printf(&s->cause, "%s%s (%s)", i > 0 ? ", " : "", of->growing[i].name,
                      size(60 * of->growing[i].bytes_per_minute).text);
     bytes_put_u8(&s->cause, '.');
-    s->next =
-        "Start or add consumers, purge or limit those queues, or enlarge the disk.";
+    advise(
+        s, of,
+        "Fix the problems of those queues, purge or limit them, or enlarge the disk.");
 }
 
 static void
@@ -216,8 +238,10 @@ disk_low(struct problem_text *s, const struct problem_subject *of)
                  size(h[HEALTH_DISK_FREE_BYTES]).text, size(h[HEALTH_DISK_BYTES]).text);
     bytes_put_text(&s->cause, "Backlogs, archives, the log and snapshots share this "
                               "space with all other files on the disk.");
-    s->next = "Free some space, enlarge the disk, drain the longest queues, or keep "
-              "archives for fewer days.";
+    advise(s, of,
+           "Free some space, enlarge the disk, empty the longest queues including "
+           "their dead letters, or keep "
+           "archives for fewer days.");
 }
 
 static void
@@ -232,7 +256,7 @@ disk_slow(struct problem_text *s, const struct problem_subject *of)
     bytes_put_text(&s->cause,
                    "A write or fsync stalled recently. A leader with a slow disk "
                    "transfers leadership to a node with a faster disk.");
-    s->next = "Check for other programs that use the disk, and for device errors.";
+    advise(s, of, "Check for other programs that use the disk, and for device errors.");
 }
 
 static void
@@ -246,8 +270,9 @@ clock_skew(struct problem_text *s, const struct problem_subject *of)
         &s->cause,
         "Cluster time ignores a minority of the clocks, but this node checks "
         "request signatures and certificates with its own clock.");
-    s->next = "Compare the nodes' clocks with the true time, and repair time "
-              "synchronisation where they differ.";
+    advise(s, of,
+           "Compare the nodes' clocks with the true time, and repair time "
+           "synchronisation where they differ.");
 }
 
 static void
@@ -263,9 +288,9 @@ memory(struct problem_text *s, const struct problem_subject *of)
     bytes_put_text(&s->cause, "In-flight messages, messages with durability 0 and "
                               "deduplication ids cannot be paged out to disk. If the "
                               "leader runs out of memory, it rejects new messages.");
-    s->next =
-        "Find the queues with the most resident bytes in 'holdfastctl queue list' "
-        "and drain them. Otherwise check resident-bytes, or add memory.";
+    advise(s, of,
+           "Find the queues with the most resident bytes in 'holdfastctl queue list' "
+           "and empty them. Otherwise check resident-bytes, or add memory.");
 }
 
 static void
@@ -284,7 +309,7 @@ certificate(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->cause,
                  "%s cannot connect to a node whose certificate has expired.",
                  is_client ? "Clients" : "Other nodes");
-    s->next = "Install a new certificate and send SIGHUP to the node.";
+    advise(s, of, "Install a new certificate and send SIGHUP to the node.");
 }
 
 static void
@@ -303,7 +328,7 @@ archive(struct problem_text *s, const struct problem_subject *of)
             ? "No node has an intact copy, so the affected messages cannot be replayed."
             : "The node fetches missing segments from its peers if it has enough disk "
               "space.");
-    s->next = "See 'holdfastctl archive status'.";
+    advise(s, of, "See 'holdfastctl archive status'.");
 }
 
 static void
@@ -315,9 +340,9 @@ backlog_missing(struct problem_text *s, const struct problem_subject *of)
     bytes_put_text(&s->cause,
                    "The messages in them have one copy fewer until the node has "
                    "fetched them from its peers, which needs free disk space.");
-    s->next =
-        "Do not remove another node's data until 'holdfastctl backlog status' shows "
-        "no missing segments.";
+    advise(s, of,
+           "Do not remove another node's data until 'holdfastctl backlog status' shows "
+           "no missing segments.");
 }
 
 /* --- Queues --- */
@@ -332,9 +357,10 @@ unreadable(struct problem_text *s, const struct problem_subject *of)
     bytes_put_text(&s->cause,
                    "No reachable node has an intact copy. The messages behind "
                    "them wait, and other queues are not affected.");
-    s->next =
-        "Start any node that is down. Otherwise get the file name from 'holdfastctl "
-        "backlog status', and restore the file or run 'holdfastctl backlog drop FILE'.";
+    advise(s, of,
+           "Start any node that is down. Otherwise get the file name from 'holdfastctl "
+           "backlog status', and restore the file or run 'holdfastctl backlog drop "
+           "FILE'.");
 }
 
 static void
@@ -346,8 +372,106 @@ look_ahead(struct problem_text *s, const struct problem_subject *of)
     bytes_put_text(&s->cause,
                    "The leader has read ahead as far as its memory limit allows, and "
                    "all those messages wait for others with the same key.");
-    s->next =
-        "Acknowledge or dead-letter the in-flight messages that block their keys.";
+    advise(s, of,
+           "Acknowledge or dead-letter the in-flight messages that block their keys.");
+}
+
+/* Explains why consumers do not reduce the number of waiting messages, if the cause is not that
+ * they are too slow. Returns false if there is no such cause. */
+static bool
+explain_stall(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    if (f->is_delivery_paused) {
+        bytes_put_text(&s->cause, "Delivery is paused.");
+        advise(s, of, "Run 'holdfastctl queue resume NAME'.");
+    } else if (f->unreadable_segments > 0) {
+        bytes_put_text(&s->cause,
+                       "Messages wait behind a backlog segment that cannot be read.");
+        advise(s, of, "See 'holdfastctl backlog status'.");
+    } else if (f->outage_ms != 0) {
+        bytes_put_text(&s->cause,
+                       "Deliveries are failing, and nothing is acknowledged.");
+        advise(s, of, "Fix the consumers. More of them would not help.");
+    } else if (f->has_key_limit && f->retrying > 0 && f->in_flight == 0) {
+        bytes_put_text(&s->cause,
+                       "Messages wait for a retrying message with the same key.");
+        advise(s, of,
+               "Find it with 'holdfastctl msg search --queue NAME --state retrying', "
+               "and fix the consumer or run 'holdfastctl dlq move ID --queue NAME'.");
+    } else {
+        return false;
+    }
+    return true;
+}
+
+/* Explains a queue that contains more dead letters than other messages. */
+static void
+explain_dead(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    if (!f->has_foreign_dead_letter) {
+        bytes_printf(&s->cause,
+                     "The queue consists mostly of %s, which consumers do not receive.",
+                     counted(f->dead, "dead letter").text);
+        advise(s, of,
+               "See 'holdfastctl dlq groups --queue NAME'. Then run 'holdfastctl dlq "
+               "redrive --queue NAME --all' or 'holdfastctl dlq purge --queue NAME'.");
+        return;
+    }
+    bytes_put_text(&s->cause, "The queue contains the dead letters of another queue.");
+    advise(s, of,
+           f->is_subscription_dlq
+               ? "Run 'holdfastctl dlq redrive --all' or 'holdfastctl dlq purge' with "
+                 "--queue and the name of the subscription."
+               : "Return them with 'holdfastctl msg move --queue NAME', or delete them "
+                 "with 'holdfastctl msg purge --queue NAME'.");
+}
+
+/* Names the largest group of the queue's contents, and the action that makes it smaller. */
+static void
+explain_contents(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    /* A subscription's dead letters are in a separate queue. */
+    uint64_t dead = f->is_subscription ? 0 : f->dead;
+    uint64_t max =
+        max_u64(max_u64(max_u64(dead, f->retrying), max_u64(f->delayed, f->in_flight)),
+                f->waiting);
+    if (f->memory_percent > f->messages_percent && f->dedup_ids > 10 * max) {
+        bytes_printf(&s->cause, "Most of the memory is used by %s.",
+                     counted(f->dedup_ids, "deduplication id").text);
+        advise(s, of, "Lower dedup-window-secs with 'holdfastctl queue set NAME'.");
+    } else if (max > 0 && (max == dead || f->has_foreign_dead_letter)) {
+        explain_dead(s, of);
+    } else if (max > 0 && max == f->retrying) {
+        bytes_printf(
+            &s->cause,
+            "The queue consists mostly of %s in back-off after a failed delivery.",
+            counted(max, "message").text);
+        advise(s, of,
+               "Read their failure reasons with 'holdfastctl msg search --queue NAME "
+               "--state retrying', and fix the consumers.");
+    } else if (max > 0 && max == f->delayed) {
+        bytes_printf(&s->cause,
+                     "The queue consists mostly of %s whose delay has not ended.",
+                     counted(max, "message").text);
+        advise(s, of,
+               "Use shorter delays, or delete waiting and delayed messages with "
+               "'holdfastctl msg purge --queue NAME'.");
+    } else if (max > 0 && max == f->in_flight) {
+        bytes_printf(&s->cause, "The queue consists mostly of %s in flight.",
+                     counted(max, "message").text);
+        advise(
+            s, of,
+            "Look for stuck consumers with 'holdfastctl session list --queue NAME'.");
+    } else if (!explain_stall(s, of)) {
+        bytes_put_text(&s->cause,
+                       "Messages arrive faster than consumers process them.");
+        advise(s, of,
+               f->consumers + f->polls + f->in_flight == 0 ? "Start a consumer."
+                                                           : "Add consumers.");
+    }
 }
 
 static void
@@ -355,26 +479,88 @@ nearly_full(struct problem_text *s, const struct problem_subject *of)
 {
     const struct queue_sample *f = of->queue;
     bool is_memory = f->memory_percent > f->messages_percent;
+    const char *limit =
+        setting_info(is_memory ? SETTING_MAX_MESSAGES_MEMORY : SETTING_MAX_MESSAGES)
+            ->name;
+    explain_contents(s, of);
     if (f->resident_percent > f->memory_percent &&
         f->resident_percent > f->messages_percent) {
         bytes_printf(&s->text,
                      "%" PRIu64 "%% of the memory that one queue may use is full.",
                      f->resident_percent);
         bytes_put_text(&s->cause,
-                       "The messages have durability 0, are in flight, or are not "
+                       " The messages have durability 0, are in flight, or are not "
                        "paged out because resident-bytes is 0. At 100%, the queue "
                        "rejects new messages.");
-        s->next = "Add consumers, publish with durability 1 or 2, or set "
-                  "max-messages-memory.";
+        advise(
+            s, of,
+            " Otherwise publish with durability 1 or 2, or set max-messages-memory.");
         return;
     }
     bytes_printf(&s->text, "%" PRIu64 "%% full.",
                  is_memory ? f->memory_percent : f->messages_percent);
-    bytes_printf(
-        &s->cause, "The queue rejects new messages when it reaches %s.",
-        setting_info(is_memory ? SETTING_MAX_MESSAGES_MEMORY : SETTING_MAX_MESSAGES)
-            ->name);
-    s->next = "Add consumers, delete unneeded messages, or raise that limit.";
+    bytes_printf(&s->cause, " At %s, %s.", limit,
+                 f->is_subscription ? "the subscription falls behind its topic"
+                                    : "the queue rejects new messages");
+    advise(s, of, " Otherwise raise the limit with 'holdfastctl queue set NAME ");
+    bytes_printf(&s->next, "%s=N'.", limit);
+}
+
+static void
+put_latest_failure(struct bytes *out, const struct problem_subject *of)
+{
+    static const char *const causes[DELIVERY_FAILURE_COUNT] = {
+        [DELIVERY_NO_FAILURE] = "is unknown",
+        [DELIVERY_REJECTED] = "was rejected",
+        [DELIVERY_RETRIED] = "was returned for a retry",
+        [DELIVERY_LEASE_EXPIRED] = "exceeded its visibility timeout",
+        [DELIVERY_CONSUMER_LOST] = "lost its consumer",
+        [DELIVERY_ACK_TIMEOUT] = "exceeded ack-timeout-secs",
+    };
+    const struct failures *latest =
+        of->readable == NULL ? NULL : failures_current(of->readable, of->now_ms);
+    bytes_printf(out, " The latest %s",
+                 causes[latest != NULL ? latest->cause : of->queue->failure_cause]);
+    if (latest != NULL && latest->text != NULL) {
+        bytes_put_text(out, ": ");
+        put_quoted(out, blob_slice(latest->text));
+    }
+    bytes_put_u8(out, '.');
+}
+
+static void
+failing(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    bytes_printf(&s->text,
+                 "%s deliveries have failed and nothing was acknowledged for %s.",
+                 number(f->failed).text,
+                 duration(sample_age_ms(f->failing_since_ms, of->now_ms)).text);
+    put_latest_failure(&s->text, of);
+    if (f->failed_messages < FAILURES_OUTAGE) {
+        bytes_printf(&s->cause, "The failures concern only %s.",
+                     counted(f->failed_messages, "message").text);
+        if (f->blocked > 0)
+            bytes_printf(&s->cause, " The failures block %s with the same key.",
+                         counted(f->blocked, "other message").text);
+        advise(s, of,
+               "Look in 'holdfastctl msg search --queue NAME --state retrying' and in "
+               "the consumers' logs. To give up on a message, run 'holdfastctl dlq "
+               "move ID --queue NAME'.");
+        return;
+    }
+    bytes_put_text(
+        &s->cause,
+        f->failure_cause == DELIVERY_CONSUMER_LOST
+            ? "The consumers crash or lose their connections while they have messages."
+        : f->failure_cause == DELIVERY_LEASE_EXPIRED ||
+                f->failure_cause == DELIVERY_ACK_TIMEOUT
+            ? "The consumers fail, hang, or need more time than the timeout allows."
+            : "The consumers fail on every message, probably because of a bug or a "
+              "service that they need.");
+    advise(s, of,
+           "Check the consumers' logs. Until they are fixed, 'holdfastctl queue pause "
+           "NAME' keeps the messages from using up their attempts.");
 }
 
 static void
@@ -384,7 +570,9 @@ missed(struct problem_text *s, const struct problem_subject *of)
                  counted(of->queue->missed, "message").text);
     bytes_put_text(&s->cause, "The messages were deleted from the archive before the "
                               "subscription caught up.");
-    s->next = "Publish the messages again. Add consumers, or keep the archive longer.";
+    advise(s, of,
+           "Publish the messages again. Find out why the subscription was behind, or "
+           "raise the topic's archive-days and archive-max-bytes.");
 }
 
 /* Returns the group that contains more than half of the scanned messages, or NULL. */
@@ -396,41 +584,56 @@ dominant(const struct groups *groups)
                : NULL;
 }
 
+/* Describes the reason that more than half of the newest dead letters share, if there is one. */
 static void
-dead_letters(struct problem_text *s, const struct problem_subject *of)
+put_dominant_reason(struct problem_text *s, const struct problem_subject *of)
 {
     static const char *const causes[DEAD_REASONS] = {
+        [0] = "",
         [DEAD_NACK] = "A consumer rejected them. ",
         [DEAD_MOVED] = "An administrator dead-lettered them. ",
         [DEAD_DAMAGED] = "Their bodies were corrupted on disk. ",
-        [DEAD_ATTEMPTS] = "They reached the max-deliveries limit. ",
+        [DEAD_ATTEMPTS] = "They used up their attempts. ",
     };
-    struct groups groups = {.count = 0};
+    struct reasons *reasons = reasons_new(of->state, of->readable, SAMPLE_MESSAGES);
+    const struct reason_group *g = &reasons->groups[0];
+    bool is_dominant = 2 * g->count > reasons->scanned;
+    if (is_dominant && g->text_size > 0) {
+        bytes_put_text(&s->text, g->count == reasons->total ? ": "
+                                 : reasons->scanned < reasons->total
+                                     ? ", the newest mostly "
+                                     : ", mostly ");
+        put_quoted(&s->text, g->count == 1 ? slice_of(g->example, g->example_size)
+                                           : slice_of(g->text, g->text_size));
+    }
+    if (is_dominant)
+        bytes_put_text(&s->cause, causes[g->reason]);
+    mem_free(reasons);
+}
+
+static void
+dead_letters(struct problem_text *s, const struct problem_subject *of)
+{
     if (of->queue->dead == 0) {
         bytes_put_text(&s->text, "Messages were dead-lettered within the last hour.");
         bytes_put_text(
             &s->cause,
             "They were moved to the queue named by the dead-letter-queue setting.");
-        s->next = "Inspect them in that queue, fix the cause, and move them back.";
+        advise(s, of,
+               "Inspect them in that queue, fix the cause, and return them with "
+               "'holdfastctl msg move'.");
         return;
     }
-    if (of->readable != NULL)
-        groups_by_reason(of->state, of->readable, SAMPLE_MESSAGES, &groups);
-    const struct group *g = dominant(&groups);
     bytes_put_text(&s->text, counted(of->queue->dead, "dead letter").text);
-    if (g != NULL && g->name.size > 0) {
-        bytes_put_text(&s->text, g->count == groups.total ? ": "
-                                 : groups.scanned < groups.total
-                                     ? ", the newest mostly "
-                                     : ", mostly ");
-        put_quoted(&s->text, g->name);
-    }
+    if (of->readable != NULL)
+        put_dominant_reason(s, of);
     bytes_put_u8(&s->text, '.');
-    if (g != NULL && g->reason != 0)
-        bytes_put_text(&s->cause, causes[g->reason]);
     bytes_put_text(&s->cause,
                    "Dead letters are retained and do not block other messages.");
-    s->next = "Fix the cause, then redrive a few messages before you redrive the rest.";
+    advise(s, of,
+           "See 'holdfastctl dlq groups --queue NAME' and fix the cause. Then try "
+           "'holdfastctl dlq redrive --queue NAME --count 10' before you redrive the "
+           "rest.");
 }
 
 static void
@@ -443,7 +646,7 @@ no_consumer(struct problem_text *s, const struct problem_subject *of)
         &s->cause,
         "No consumer is connected, and nothing has been delivered for at least %s.",
         duration(sample_age_ms(f->delivered_ms, of->now_ms)).text);
-    s->next = "Start a consumer, or check why it cannot log in.";
+    advise(s, of, "Start a consumer, or check why it cannot log in.");
 }
 
 static void
@@ -452,19 +655,26 @@ explain_waiting(struct problem_text *s, const struct problem_subject *of)
     const struct queue_sample *f = of->queue;
     struct groups groups = {.count = 0};
     bool has_capacity = f->consumers_ready + f->polls > 0;
-    s->next = "Add consumers, or raise their capacity.";
-    if (has_capacity && f->has_key_limit) {
+    if (explain_stall(s, of))
+        return;
+    bool is_key_bound = has_capacity && f->has_key_limit;
+    if (is_key_bound)
         bytes_put_text(&s->cause, "Consumers have spare capacity, but key-mode makes "
                                   "messages wait for others with the same key.");
-        s->next = "Spread the messages over more keys, or process each message faster.";
-    } else if (has_capacity || f->consumers == 0) {
+    else if (has_capacity || f->consumers == 0)
         bytes_put_text(&s->cause, "Consumers are not receiving messages fast enough.");
-    } else if (f->consumers == 1) {
+    else if (f->consumers == 1)
         bytes_put_text(&s->cause, "The only consumer is at full capacity.");
-    } else {
+    else
         bytes_printf(&s->cause, "All %s consumers are at full capacity.",
                      number(f->consumers).text);
-    }
+    advise(s, of,
+           is_key_bound
+               ? "Spread the messages over more keys, or process each message faster."
+           : f->slowest_age_ms >= PROBLEM_STUCK_MS
+               ? "Look for stuck consumers with 'holdfastctl session list --queue "
+                 "NAME' before you add more."
+               : "Add consumers, or raise their capacity.");
     if (of->readable != NULL)
         groups_by_key(of->readable, SAMPLE_MESSAGES, &groups);
     const struct group *g = dominant(&groups);
@@ -505,7 +715,12 @@ stuck_consumer(struct problem_text *s, const struct problem_subject *of)
                  duration(of->queue->slowest_age_ms).text);
     bytes_put_text(&s->cause,
                    "The consumer has neither acknowledged nor returned the message.");
-    s->next = "If the consumer is stuck, end its session to requeue its messages.";
+    advise(s, of,
+           "If the consumer is stuck, requeue its messages with 'holdfastctl session "
+           "end --queue NAME ");
+    bytes_printf(&s->next,
+                 "%" PRIu64 "'. The setting ack-timeout-secs does that automatically.",
+                 of->queue->slowest_session);
 }
 
 static void
@@ -513,20 +728,32 @@ behind(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "%s behind its topic.",
                  counted(of->queue->lag, "message").text);
-    bytes_put_text(&s->cause, "The subscription catches up from the archive as fast as "
-                              "its consumers process messages.");
-    s->next = "Add consumers before those messages expire from the archive.";
+    explain_contents(s, of);
+    bytes_put_text(&s->cause, " The subscription misses messages if they expire from "
+                              "the archive before it has caught up.");
 }
 
 static void
 paused(struct problem_text *s, const struct problem_subject *of)
 {
+    const struct queue_sample *f = of->queue;
+    if (f->is_delivery_paused) {
+        bytes_printf(&s->text, "Delivery is paused, with %s waiting.",
+                     counted(f->waiting + f->lag, "message").text);
+        bytes_put_text(&s->cause, "The queue still accepts messages until it is full. "
+                                  "The audit log shows who paused it.");
+        advise(s, of,
+               "Run 'holdfastctl queue resume NAME' when the consumers are ready.");
+        return;
+    }
     bytes_printf(&s->text, "Paused, %s behind its topic.",
-                 counted(of->queue->lag, "message").text);
+                 counted(f->lag, "message").text);
     bytes_put_text(
         &s->cause,
         "The subscription was paused manually. The audit log shows by whom.");
-    s->next = "Resume it before those messages expire from the archive, or delete it.";
+    advise(s, of,
+           "Run 'holdfastctl subscription resume NAME' before those messages expire "
+           "from the archive, or delete the subscription.");
 }
 
 static void
@@ -535,8 +762,9 @@ task_failed(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->text, "The last task failed after moving %s.",
                  counted(of->queue->task_moved, "message").text);
     bytes_put_text(&s->cause, failure_text(of->queue->task_failure));
-    s->next = "Fix the cause and start the task again. Messages that were already "
-              "moved are not moved back.";
+    advise(s, of,
+           "Fix the cause and start the task again. Messages that were already "
+           "moved are not moved back.");
 }
 
 void
@@ -561,6 +789,7 @@ problem_text_init(struct problem_text *s,
         [PROBLEM_ARCHIVE] = archive,
         [PROBLEM_BACKLOG_MISSING] = backlog_missing,
         [PROBLEM_UNREADABLE] = unreadable,
+        [PROBLEM_FAILING] = failing,
         [PROBLEM_NEARLY_FULL] = nearly_full,
         [PROBLEM_MISSED] = missed,
         [PROBLEM_DEAD_LETTERS] = dead_letters,
@@ -573,7 +802,7 @@ problem_text_init(struct problem_text *s,
         [PROBLEM_PAUSED] = paused,
         [PROBLEM_TASK_FAILED] = task_failed,
     };
-    *s = (struct problem_text){.next = NULL};
+    *s = (struct problem_text){.text = {0}};
     writers[kind](s, of);
 }
 
@@ -582,12 +811,14 @@ problem_text_fini(struct problem_text *s)
 {
     bytes_fini(&s->text);
     bytes_fini(&s->cause);
+    bytes_fini(&s->next);
 }
 
 void
 problem_text_print(const struct problem_text *s, uint64_t age_ms, struct bytes *out)
 {
-    bytes_printf(out, ", for %s\n       %.*s\n       %.*s\n       %s",
+    bytes_printf(out, ", for %s\n       %.*s\n       %.*s\n       %.*s",
                  duration(age_ms).text, (int)s->text.size, (const char *)s->text.data,
-                 (int)s->cause.size, (const char *)s->cause.data, s->next);
+                 (int)s->cause.size, (const char *)s->cause.data, (int)s->next.size,
+                 (const char *)s->next.data);
 }

@@ -1,7 +1,7 @@
 /* Describes a problem in human-readable text.
  *
- * The text does not name the affected queue or node, because callers display that name
- * as a label before it. A queue's problem never names any other queue. */
+ * The text names the affected queue only in commands, because callers display the name of the
+ * queue or node as a label before it. A queue's problem never names any other queue. */
 #ifndef HF_DIAGNOSTICS_PROBLEM_TEXT_H
 #define HF_DIAGNOSTICS_PROBLEM_TEXT_H
 
@@ -16,6 +16,7 @@ struct problem_subject {
     const struct cluster_sample *cluster;
     const struct node_sample *node;
     const struct queue_sample *queue;
+    const char *name; /* The queue's name, or NULL if `queue` is NULL. */
     const struct state *state;
     /* The session that queue->slowest_session names, or NULL if it has ended. */
     const struct session *slowest;
@@ -33,7 +34,7 @@ struct problem_subject {
 struct problem_text {
     struct bytes text;  /* The symptom, usually with a measurement. */
     struct bytes cause; /* The likely cause or the consequence. */
-    const char *next;   /* The recommended action, as a static string. */
+    struct bytes next;  /* The recommended action. */
 };
 
 /* Builds the text for a problem. The caller releases it with problem_text_fini(). */

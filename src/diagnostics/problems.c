@@ -23,7 +23,10 @@
 #define WAIT_MS                 MINUTE_MS
 #define BACKLOG_MS              (5 * MINUTE_MS)
 #define GROWTH_MESSAGES         10
-#define STUCK_MS                (15 * MINUTE_MS)
+/* Failed deliveries are a problem when nothing was acknowledged for this long after them. With
+ * the usual scrape and evaluation intervals of 15 seconds, the alert then fires within a
+ * minute. */
+#define FAILING_MS              15000
 #define MANY_DEAD_LETTERS       20
 /* A past event counts as a problem for this long. */
 #define RECENT_MS               HOUR_MS
@@ -149,28 +152,48 @@ is_recent(uint64_t then_ms, uint64_t now_ms)
     return then_ms != 0 && sample_age_ms(then_ms, now_ms) < RECENT_MS;
 }
 
+/* Returns the severity of "deliveries-failing".
+ *
+ * Failures of one or two messages are only a warning, because a quiet queue acknowledges nothing
+ * even if its consumers are healthy. The exception is that other messages wait behind them
+ * because of their message key. */
+static enum severity
+failing_severity(const struct queue_sample *f, uint64_t now_ms)
+{
+    if (f->outage_ms != 0 && sample_age_ms(f->outage_ms, now_ms) >= FAILING_MS)
+        return SEVERITY_CRITICAL;
+    if (f->failure_events < FAILURES_OUTAGE || !f->has_failed_message ||
+        sample_age_ms(f->failing_since_ms, now_ms) < FAILING_MS)
+        return SEVERITY_NONE;
+    return critical_if(f->blocked >= FAILURES_OUTAGE, SEVERITY_WARN);
+}
+
 /* Sets at most one of the problems "no-consumer", "growing" and "backlog".
  *
  * Dead letters from other queues are expected to wait, so they raise none of these
- * problems. Neither do messages that wait behind an unreadable segment, because more
- * consumers would not help. A consumer that uses short polling has no session or waiting poll, so a
- * recent delivery also counts as proof of a consumer. */
+ * problems. Neither do messages that wait behind an unreadable segment or in a paused queue,
+ * because more consumers would not help. For the same reason, "deliveries-failing" replaces
+ * "growing" and "backlog" when it is critical.
+ *
+ * A consumer that uses short polling has no session or waiting poll, so a recent delivery also
+ * counts as proof of a consumer. Such a consumer receives nothing while a retrying message blocks
+ * the others with its key. */
 static void
 check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {
     uint64_t since_ms = now_ms - f->oldest_age_ms;
     bool is_late = f->oldest_age_ms >= WAIT_MS && !f->has_foreign_dead_letter &&
-                   f->unreadable_segments == 0;
+                   f->unreadable_segments == 0 && !f->is_delivery_paused;
     bool has_no_consumer = f->consumers == 0 && f->polls == 0 && f->in_flight == 0 &&
+                           !(f->has_key_limit && f->retrying > 0) &&
                            sample_age_ms(f->delivered_ms, now_ms) >= WAIT_MS;
+    bool is_slow = is_late && !has_no_consumer &&
+                   p->severity[PROBLEM_FAILING] != SEVERITY_CRITICAL;
     bool is_growing = f->waiting >= f->earlier_waiting + GROWTH_MESSAGES;
     set(p, PROBLEM_NO_CONSUMER, warn_if(is_late && has_no_consumer), since_ms);
-    set(p, PROBLEM_GROWING, warn_if(is_late && !has_no_consumer && is_growing),
-        since_ms);
+    set(p, PROBLEM_GROWING, warn_if(is_slow && is_growing), since_ms);
     set(p, PROBLEM_BACKLOG,
-        warn_if(is_late && !has_no_consumer && !is_growing &&
-                f->oldest_age_ms >= BACKLOG_MS),
-        since_ms);
+        warn_if(is_slow && !is_growing && f->oldest_age_ms >= BACKLOG_MS), since_ms);
 }
 
 static enum severity
@@ -186,8 +209,10 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
 {
     uint64_t percent = f->messages_percent > f->memory_percent ? f->messages_percent
                                                                : f->memory_percent;
+    bool is_paused = f->is_paused || f->is_delivery_paused;
     bool is_behind = f->lag > 0 && sample_age_ms(f->caught_up_ms, now_ms) >= WAIT_MS;
     p->worst = SEVERITY_NONE;
+    set(p, PROBLEM_FAILING, failing_severity(f, now_ms), f->failing_since_ms);
     check_waiting(p, f, now_ms);
     set(p, PROBLEM_NEARLY_FULL,
         critical_if(percent >= FULL_PERCENT || f->resident_percent >= FULL_PERCENT,
@@ -200,10 +225,10 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
     set(p, PROBLEM_MISSED, critical_if(is_recent(f->missed_ms, now_ms), SEVERITY_NONE),
         f->missed_ms);
     set(p, PROBLEM_DEAD_LETTERS, dead_letter_severity(f, now_ms), f->dead_lettered_ms);
-    set(p, PROBLEM_STUCK_CONSUMER, warn_if(f->slowest_age_ms >= STUCK_MS),
+    set(p, PROBLEM_STUCK_CONSUMER, warn_if(f->slowest_age_ms >= PROBLEM_STUCK_MS),
         now_ms - f->slowest_age_ms);
-    set(p, PROBLEM_BEHIND, warn_if(is_behind && !f->is_paused), f->caught_up_ms);
-    set(p, PROBLEM_PAUSED, warn_if(f->is_paused), now_ms);
+    set(p, PROBLEM_BEHIND, warn_if(is_behind && !is_paused), f->caught_up_ms);
+    set(p, PROBLEM_PAUSED, warn_if(is_paused), now_ms);
     set(p, PROBLEM_TASK_FAILED, warn_if(is_recent(f->task_failed_ms, now_ms)),
         f->task_failed_ms);
 }

@@ -10,6 +10,7 @@
 
 #define PROBLEM_CERTIFICATE_DAYS 14
 #define PROBLEM_SKEW_MS          2000
+#define PROBLEM_STUCK_MS         (UINT64_C(15) * 60 * 1000)
 
 /* Problems of equal severity are displayed in the order of this list. */
 /* clang-format off */
@@ -29,6 +30,7 @@
     X(PROBLEM_ARCHIVE, "archive") \
     X(PROBLEM_BACKLOG_MISSING, "segments-missing") \
     X(PROBLEM_UNREADABLE, "segment-unreadable") \
+    X(PROBLEM_FAILING, "deliveries-failing") \
     X(PROBLEM_NEARLY_FULL, "nearly-full") \
     X(PROBLEM_MISSED, "missed") \
     X(PROBLEM_DEAD_LETTERS, "dead-letters") \

@@ -9,6 +9,7 @@
 #include "diagnostics/groups.h"
 #include "diagnostics/problem_text.h"
 #include "diagnostics/ranking.h"
+#include "diagnostics/reasons.h"
 #include "queue/leased.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
@@ -69,6 +70,7 @@ find_subject(const struct report *r,
     const struct queue *q = state_queue(r->state, sq->number);
     ret_of->queue = &sq->sample;
     ret_of->slowest = queue_session_by_number(q, sq->sample.slowest_session);
+    ret_of->name = q->name;
     ret_of->readable = r->can_read_cb(r->ctx, q) ? q : NULL;
     return q;
 }
@@ -118,7 +120,7 @@ put_problem(struct report *r,
     json_put_u64(w, "since_ms", p->since_ms[kind]);
     json_put_text(w, "text", slice_of(s.text.data, s.text.size));
     json_put_text(w, "cause", slice_of(s.cause.data, s.cause.size));
-    json_put_string(w, "next", s.next);
+    json_put_text(w, "next", slice_of(s.next.data, s.next.size));
     json_object_end(w);
     if (text != NULL) {
         bytes_printf(text, "%s%-8s  ", text->size > 0 ? "\n\n" : "",
@@ -208,6 +210,7 @@ struct sum {
     uint64_t waiting;
     uint64_t in_flight;
     uint64_t delayed;
+    uint64_t retrying;
     uint64_t dead;
     bool has_rates;
     double in;
@@ -221,6 +224,7 @@ sum_add(struct sum *sum, const struct monitored_queue *sq)
     sum->waiting += sq->sample.waiting;
     sum->in_flight += sq->sample.in_flight;
     sum->delayed += sq->sample.delayed;
+    sum->retrying += sq->sample.retrying;
     sum->dead += sq->sample.dead;
     sum->has_rates = sum->has_rates || rates_has_rates(&sq->rates);
     sum->in += rates_rate(&sq->rates, FLOW_IN);
@@ -234,6 +238,7 @@ sum_subtract(struct sum *sum, const struct sum *part)
     sum->waiting -= part->waiting;
     sum->in_flight -= part->in_flight;
     sum->delayed -= part->delayed;
+    sum->retrying -= part->retrying;
     sum->dead -= part->dead;
     sum->in -= part->in;
     sum->out -= part->out;
@@ -247,6 +252,7 @@ put_counts(struct report *r, const struct sum *sum)
     json_put_u64(&r->w, "dead", sum->dead);
     if (!r->monitor->cluster.is_serving)
         return;
+    json_put_u64(&r->w, "retrying", sum->retrying);
     json_put_u64(&r->w, "delayed", sum->delayed);
     if (sum->has_rates) {
         rates_put_rate(&r->w, "in", sum->in);
@@ -307,8 +313,8 @@ static uint64_t
 attention_score(const struct monitored_queue *sq)
 {
     const struct queue_sample *f = &sq->sample;
-    bool is_used =
-        sq->rates.minutes != NULL || f->waiting + f->in_flight + f->delayed > 0;
+    bool is_used = sq->rates.minutes != NULL ||
+                   f->waiting + f->in_flight + f->delayed + f->retrying > 0;
     return (uint64_t)sq->problems.worst << 62 | (uint64_t)(f->dead > 0) << 61 |
            f->oldest_age_ms / 10000 << 1 | is_used;
 }
@@ -411,8 +417,11 @@ report_queue(struct report *r, const struct queue *q)
         return;
     groups_by_key(q, GROUPED_MESSAGES, &groups);
     groups_put(&r->w, "keys", &groups);
-    groups_by_reason(r->state, q, GROUPED_MESSAGES, &groups);
-    groups_put(&r->w, "reasons", &groups);
+    struct reasons *reasons = reasons_new(r->state, q, GROUPED_MESSAGES);
+    json_object_begin(&r->w, "reasons");
+    reasons_put(&r->w, reasons, GROUPS_MAX);
+    json_object_end(&r->w);
+    mem_free(reasons);
 }
 
 /* --- One topic --- */

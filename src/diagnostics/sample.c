@@ -50,6 +50,23 @@ read_backlog(struct queue_sample *f, const struct broker *b, const struct queue 
         q->topic != NULL ? topic_archive_bytes(q->topic) : q->counts.segment_bytes;
 }
 
+static void
+read_failures(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
+{
+    static const struct failures none = {.deliveries = 0};
+    const struct failures *failures = q->is_paused ? NULL : failures_current(q, now_ms);
+    if (failures == NULL)
+        failures = &none;
+    f->failed = failures->deliveries;
+    f->failure_events = failures->events;
+    f->failed_messages = failures->messages;
+    f->failing_since_ms = failures->since_ms;
+    f->outage_ms = failures->outage_ms;
+    f->failure_cause = failures->cause;
+    f->has_failed_message = f->retrying > 0 || failures_have_message(q, failures);
+    f->blocked = failures_count_blocked(q, failures);
+}
+
 void
 sample_read_queue(struct queue_sample *f,
                   const struct state *s,
@@ -61,8 +78,10 @@ sample_read_queue(struct queue_sample *f,
     uint64_t key_mode = q->settings[SETTING_KEY_MODE];
     struct queue_live live;
     broker_queue_live(b, q, &live);
-    f->delayed = live.columns[STATS_DELAYED];
-    f->waiting = q->counts.messages - q->counts.dead - q->counts.in_flight - f->delayed;
+    f->retrying = live.retrying;
+    f->delayed = live.columns[STATS_DELAYED] - live.retrying;
+    f->waiting = q->counts.messages - q->counts.dead - q->counts.in_flight -
+                 live.columns[STATS_DELAYED];
     f->in_flight = q->counts.in_flight;
     f->dead = dead_letters_count(s, q);
     f->dead_elsewhere =
@@ -78,6 +97,11 @@ sample_read_queue(struct queue_sample *f,
                                      ? first->delivery.source_queue != 0
                                      : f->waiting > 0 && queue_is_dead_target(s, q);
     f->has_key_limit = key_mode == KEY_MODE_ORDERED || key_mode == KEY_MODE_LIMIT;
+    f->is_subscription = q->subscription != NULL;
+    f->is_subscription_dlq = subscription_of_dlq(s, q) != NULL;
+    f->is_delivery_paused = q->is_paused;
+    f->dedup_ids = q->dedups.count;
+    read_failures(f, q, now_ms);
     read_tasks(f, q, now_ms);
     read_backlog(f, b, q);
     if (q->subscription == NULL)

@@ -4,12 +4,14 @@
 #define HF_DIAGNOSTICS_SAMPLE_H
 
 #include "broker/broker.h"
+#include "broker/failures.h"
 
 struct queue_sample {
     /* Messages that are ready for delivery. Includes delayed messages if this node is
      * not the leader. */
     uint64_t waiting;
-    uint64_t delayed;
+    uint64_t delayed;  /* Messages whose publish delay has not ended. */
+    uint64_t retrying; /* Messages whose retry delay has not ended. */
     uint64_t in_flight;
     uint64_t dead;
     /* The number of messages in the separate queue that receives this queue's dead
@@ -37,6 +39,22 @@ struct queue_sample {
     /* True if the queue's key-mode can make a message wait for other messages with the
      * same key. */
     bool has_key_limit;
+    bool is_subscription;
+    bool is_subscription_dlq; /* True if this is the NAME.dlq of a subscription. */
+    bool is_delivery_paused;  /* True after `queue pause`. */
+    /* The number of deduplication ids, which count towards max-messages-memory. */
+    uint64_t dedup_ids;
+    /* The next fields describe the deliveries that have failed since the last ack, as in struct
+     * failures. They are zero if there are none, and while delivery is paused. */
+    uint64_t failed;
+    uint64_t failure_events;
+    uint64_t failed_messages;
+    uint64_t failing_since_ms;
+    uint64_t outage_ms;
+    enum delivery_failure failure_cause;
+    bool
+        has_failed_message; /* True if a message that has failed will be delivered again. */
+    uint64_t blocked;       /* The result of failures_count_blocked(). */
     /* When a background task (a redrive, move or replay) last ran on this queue, or 0
      * if never. */
     uint64_t task_ms;

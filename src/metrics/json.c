@@ -57,6 +57,7 @@ put_queue(struct json_writer *w, const struct metrics *m, const struct metrics_q
     json_put_u64(w, "disk_bytes", q->counts.segment_bytes);
     if (m->replica.log.role == RLOG_LEADER) {
         json_put_u64(w, "delayed", q->delayed);
+        json_put_u64(w, "retrying", q->retrying);
         json_put_u64(w, "polls", q->polls);
         json_put_u64(w, "publishers", q->connections[0][ROLE_PUBLISHER]);
         json_put_u64(w, "subscribers", q->connections[0][ROLE_SUBSCRIBER]);

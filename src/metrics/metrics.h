@@ -58,6 +58,10 @@ struct metrics_queue {
     struct queue_totals totals;
     uint64_t waiting; /* Messages that are ready for delivery. */
     uint64_t delayed;
+    uint64_t retrying;
+    /* The cause of the latest failure if the queue has the problem "deliveries-failing" with the
+     * severity critical. Otherwise it is DELIVERY_NO_FAILURE. */
+    enum delivery_failure failing;
     uint64_t polls;
     uint64_t paused;         /* 1 if delivery is paused. */
     uint64_t oldest_age_ms;  /* The age of the oldest waiting or in-flight message. */

@@ -395,6 +395,10 @@ static const struct queue_family COUNTERS[] = {
     {"holdfast_queue_acked_total", "Messages acknowledged.", FIELD(totals.acked)},
     {"holdfast_queue_nacked_total", "Messages negatively acknowledged by a consumer.",
      FIELD(totals.nacked)},
+    {"holdfast_queue_failed_total",
+     "Deliveries that ended with a nack, an expired lease, an ack timeout or the loss "
+     "of the consumer.",
+     FIELD(totals.failed)},
     {"holdfast_queue_requeued_total",
      "Messages requeued because a session or a lease ended.", FIELD(totals.requeued)},
     {"holdfast_queue_redriven_total",
@@ -451,13 +455,14 @@ put_state(struct prom *p,
 static void
 put_messages(struct prom *p, const struct metrics *m, uint32_t count)
 {
-    prom_family(
-        p, "holdfast_queue_messages", PROM_GAUGE,
-        "Messages in the queue, by state: waiting, in_flight, delayed or dead.");
+    prom_family(p, "holdfast_queue_messages", PROM_GAUGE,
+                "Messages in the queue, by state: waiting, in_flight, retrying, "
+                "delayed or dead.");
     for (uint32_t i = 0; i < count; i++) {
         const struct metrics_queue *q = &m->queues[i];
         put_state(p, q, "waiting", q->waiting);
         put_state(p, q, "in_flight", q->counts.in_flight);
+        put_state(p, q, "retrying", q->retrying);
         put_state(p, q, "delayed", q->delayed);
         put_state(p, q, "dead", q->counts.dead);
     }
@@ -473,6 +478,20 @@ put_messages(struct prom *p, const struct metrics *m, uint32_t count)
     for (uint32_t i = 0; i < count; i++) {
         begin_queue(p, &m->queues[i]);
         prom_seconds_of_ms(p, m->queues[i].backlog_age_ms);
+    }
+}
+
+static void
+put_failing(struct prom *p, const struct metrics *m, uint32_t count)
+{
+    prom_family(
+        p, "holdfast_queue_failing", PROM_GAUGE,
+        "1 if the queue's deliveries fail and nothing is acknowledged, otherwise 0. "
+        "The label cause describes the latest failure.");
+    for (uint32_t i = 0; i < count; i++) {
+        begin_queue(p, &m->queues[i]);
+        prom_label(p, "cause", delivery_failure_name(m->queues[i].failing));
+        prom_u64(p, m->queues[i].failing != DELIVERY_NO_FAILURE);
     }
 }
 
@@ -563,6 +582,7 @@ put_queues(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_queues", PROM_GAUGE, "Number of queues in the cluster.",
                 m->queues_total);
     put_messages(p, m, count);
+    put_failing(p, m, count);
     put_queue_connections(p, m, count);
     prom_family(p, "holdfast_queue_dead_letters", PROM_GAUGE,
                 "Current number of dead letters, by reason.");

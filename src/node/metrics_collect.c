@@ -98,10 +98,12 @@ collect_queue(const struct broker *b,
     memcpy(to->name, q->name, sizeof to->name);
     to->counts = q->counts;
     to->totals = q->totals;
-    to->delayed = live.columns[STATS_DELAYED];
+    to->retrying = live.retrying;
+    to->delayed = live.columns[STATS_DELAYED] - live.retrying;
     to->polls = live.polls;
     to->paused = q->is_paused;
-    uint64_t elsewhere = q->counts.in_flight + q->counts.dead + to->delayed;
+    uint64_t elsewhere =
+        q->counts.in_flight + q->counts.dead + live.columns[STATS_DELAYED];
     to->waiting = q->counts.messages > elsewhere ? q->counts.messages - elsewhere : 0;
     to->oldest_age_ms = oldest_age_ms(q, now_ms);
     to->backlog_age_ms = backlog_age_ms(q, now_ms);
@@ -146,6 +148,15 @@ collect_subscription(const struct state *s,
     to->subscription.dead = queue_dead_letters(s, sub->queue);
 }
 
+static enum delivery_failure
+outage_cause(const struct monitor *monitor, const struct queue *q)
+{
+    const struct monitored_queue *sq = monitor_find(monitor, q);
+    return sq != NULL && sq->problems.severity[PROBLEM_FAILING] == SEVERITY_CRITICAL
+               ? sq->sample.failure_cause
+               : DELIVERY_NO_FAILURE;
+}
+
 /* Returns true if the queue gets its own metrics. With more than QUEUES_ALL queues,
  * a queue is omitted if it is empty and has been unused while this node was the
  * leader. */
@@ -164,7 +175,7 @@ is_reported(const struct state *s, const struct broker *b, const struct queue *q
             return true;
     broker_queue_live(b, q, &live);
     return (q->counts.messages | q->counts.saved_sessions | q->totals.received |
-            q->totals.copy_received | live.tasks | live.polls) != 0;
+            q->totals.copy_received | q->totals.failed | live.tasks | live.polls) != 0;
 }
 
 struct metrics *
@@ -212,6 +223,7 @@ metrics_collect(struct node *n)
             continue;
         struct metrics_queue *to = &m->queues[m->queue_count++];
         collect_queue(b, q, now_ms, to);
+        to->failing = outage_cause(&n->diagnostics.monitor, q);
         if (q->topic != NULL)
             collect_topic(q->topic, to);
         if (q->subscription != NULL)

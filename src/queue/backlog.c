@@ -332,6 +332,16 @@ backlog_count_delayed(const struct queue *q, uint64_t now_ms)
 }
 
 uint64_t
+backlog_count_retrying(const struct queue *q, uint64_t now_ms)
+{
+    uint64_t retrying = 0;
+    for (const struct backlog_segment *g = stream_segment_of(tree_first(&q->streams));
+         g != NULL && g->stream.kind != BACKLOG_DEAD; g = backlog_next_in_order(g))
+        retrying += estimate_delayed(g, now_ms) * g->left.delivered / g->left.messages;
+    return retrying;
+}
+
+uint64_t
 backlog_first_ready_ms(const struct queue *q)
 {
     uint64_t first_ms = waiting_next_ms(q, 0);

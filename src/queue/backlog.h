@@ -53,6 +53,9 @@ struct backlog_counts {
     uint32_t with_ttl; /* Messages that have their own time to live. */
     /* Messages that were once leased, so that a consumer may have a receipt handle. */
     uint32_t with_handle;
+    /* Waiting messages that this queue has delivered before. They are retrying until they are
+     * due. */
+    uint32_t delivered;
     uint32_t dead_for[DEAD_REASONS];
     uint32_t stored_bytes; /* The size of the messages in the file. */
     /* The memory that the messages would use if they were paged in
@@ -206,6 +209,10 @@ bool backlog_may_have_id(const struct backlog_segment *g, const struct uuid *id)
 /* Returns how many paged-out messages are not yet due at now_ms. The result is interpolated
  * for a segment in which only some messages are due. O(segments of the queue). */
 uint64_t backlog_count_delayed(const struct queue *q, uint64_t now_ms);
+
+/* Returns how many of the messages that backlog_count_delayed() counts are waiting for a retry.
+ * The result is an estimate under the same condition. O(segments of the queue). */
+uint64_t backlog_count_retrying(const struct queue *q, uint64_t now_ms);
 
 /* Returns the earliest ready time of the queue's waiting messages, whether resident or
  * paged out, or UINT64_MAX if there are none. O(segments of the queue). */

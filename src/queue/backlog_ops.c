@@ -59,6 +59,8 @@ count_message(struct backlog_counts *left,
     left->messages += sign;
     left->with_ttl += sign * (m->fields.ttl_ms > 0);
     left->with_handle += sign * (m->delivery.lease > 0);
+    left->delivered +=
+        sign * (m->state == MESSAGE_WAITING && message_own_deliveries(m) > 0);
     left->dead_for[m->dead_reason] += sign * (m->state == MESSAGE_DEAD);
     left->stored_bytes += sign * (uint32_t)stored_bytes;
     left->memory_bytes += sign * (uint32_t)memory_bytes;

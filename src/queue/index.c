@@ -56,6 +56,7 @@ message_waiting_position(const struct message *m, uint64_t order, uint64_t ready
     position.consumer = NULL;
     position.since = 0;
     position.dead_reason = 0;
+    position.delivery.is_blocked = false;
     return position;
 }
 

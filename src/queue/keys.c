@@ -556,6 +556,31 @@ keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now
     return is_behind_shared || is_behind_key_segment(q, beside, now_ms) ? NULL : beside;
 }
 
+struct message *
+keys_previous(const struct message *m)
+{
+    const struct tree_node *node =
+        tree_prev(find_member(m->queue->keys, m->key->subqueues, m));
+    return node == NULL ? NULL : message_of(node);
+}
+
+/* The in-flight messages of a key come from one reply, so they are among its first messages. The
+ * search ends when it has seen all of them. */
+struct message *
+keys_next_in_flight(const struct message *m)
+{
+    const struct tree_node *node = tree_first(&m->key->subqueues->members);
+    for (uint64_t left = m->key->unacked; left > 0; node = tree_next(node)) {
+        struct message *other = message_of(node);
+        if (other->state == MESSAGE_WAITING)
+            continue;
+        if (compare_orders(other, m) > 0)
+            return other;
+        left--;
+    }
+    return NULL;
+}
+
 bool
 keys_have_capacity(const struct message *m)
 {

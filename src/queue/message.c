@@ -216,6 +216,7 @@ message_to_dlq(struct state *s,
     position.consumer = NULL;
     position.since = now_ms;
     position.dead_reason = (uint8_t)reason;
+    position.delivery.is_blocked = false;
     struct msg_history_event event = {now_ms, message_consumer(m),
                                       msg_history_kind_of_reason(reason)};
     message_move(s, m, &position, &event);

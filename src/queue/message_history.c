@@ -1,6 +1,7 @@
 /* Adds, undoes and encodes the history events and failure reason of a message. */
 #include "queue/message_history.h"
 
+#include "base/mask.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "queue/snapshot_write.h"
@@ -29,6 +30,7 @@ static const struct {
     [MSG_HISTORY_EXHAUSTED] = {"dead", "attempts"},
     [MSG_HISTORY_DETACHED] = {"returned", "link-end"},
     [MSG_HISTORY_TIMED_OUT] = {"returned", "ack-timeout"},
+    [MSG_HISTORY_BLOCKED] = {"returned", "blocked"},
 };
 
 const char *
@@ -197,7 +199,7 @@ msg_history_text(const struct message *m)
 bool
 msg_history_has_text(const struct message *m, const struct slice *text)
 {
-    return text == NULL || slice_equal(msg_history_text(m), *text);
+    return text == NULL || mask_matches(*text, msg_history_text(m));
 }
 
 struct blob *

@@ -33,10 +33,13 @@ enum msg_history_kind {
     /* Redriven from the dead letters, or moved to another queue by a task. */
     MSG_HISTORY_REDRIVEN = 9,
     MSG_HISTORY_OVERDUE = 10, /* Requeued because its lease expired. */
-    /* Dead-lettered because it reached the queue's max-deliveries. */
+    /* Dead-lettered because it reached the queue's max-deliveries or max-retries. */
     MSG_HISTORY_EXHAUSTED = 11,
     MSG_HISTORY_DETACHED = 12,  /* Requeued because its AMQP link ended. */
     MSG_HISTORY_TIMED_OUT = 13, /* Requeued because of the queue's ack-timeout-secs. */
+    /* Requeued without counting the delivery, because an earlier message with the same ordered
+     * key had failed or was not yet deleted. */
+    MSG_HISTORY_BLOCKED = 14,
     MSG_HISTORY_KIND_COUNT
 };
 
@@ -84,7 +87,7 @@ const char *msg_history_dead_reason_name(uint8_t reason);
 struct blob *msg_history_get_text(const struct message *m);
 /* Returns the last failure reason, borrowed from the message, or an empty slice. */
 struct slice msg_history_text(const struct message *m);
-/* Returns true if the message's last failure reason equals *text, or if `text` is
+/* Returns true if the message's last failure reason or its masked form (base/mask.h) equals *text, or if `text` is
  * NULL. */
 bool msg_history_has_text(const struct message *m, const struct slice *text);
 /* Returns true if text is a valid failure reason, which is 1 to LIMIT_REASON_BYTES of

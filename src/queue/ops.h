@@ -95,8 +95,6 @@ struct requeue {
     /* Output: incremented for each message that has reached max-deliveries or
      * max-retries. */
     uint32_t exhausted;
-    /* Output: incremented for each message whose delivery has counted as an attempt. */
-    uint32_t attempts;
     /* If set, the message was never sent, so the delivery does not count. */
     bool is_unseen;
     bool is_retry; /* If set, the failed delivery counts towards max-retries. */
@@ -107,11 +105,15 @@ struct requeue {
     /* Leader only, may be NULL. Called with the source queue of each new dead
      * letter. */
     void (*dead_letter_cb)(void *ctx, const struct queue *q);
+    /* Leader only, may be NULL. Called with `kind` for each message whose delivery counts,
+     * while the message is still in flight. */
+    void (*counts_cb)(void *ctx, const struct message *m, uint8_t kind);
     void *ctx;
 };
 
 /* Requeues an in-flight message, or calls message_dead_letter() if it has reached
- * max-deliveries or max-retries. */
+ * max-deliveries or max-retries. The delivery does not count if the message was blocked behind
+ * an earlier message with the same ordered key. */
 void message_requeue(struct state *s, struct message *m, struct requeue *how);
 /* Applies a RETURN record with message_requeue(). The caller sets how->now_ms and the
  * callbacks, and this function takes the other parameters from the record. */

@@ -8,6 +8,10 @@
  *            ──► waiting in the dead-letter-queue, if that queue exists
  *            ──► a dead letter in its own queue
  *
+ * A reply to an SQS or SMQ receive can contain several messages with the same ordered key. If
+ * the consumer fails on one of them, it must not process the later ones. Their deliveries
+ * therefore do not count.
+ *
  * Every node derives the outcome from the same queue settings. A log record therefore
  * does not contain the outcome. It contains the messages' new order numbers (their
  * places in the delivery order), which only the leader can determine. */
@@ -107,12 +111,58 @@ count_loss(struct delivery_info *delivery, const struct requeue *how)
         delivery->shared_losses = delivery->solo_losses = 0;
 }
 
+/* Returns true if `earlier` may affect m. A durability-0 message must not affect a durable
+ * one, because followers do not have it. */
+static bool
+may_block(const struct message *earlier, const struct message *m)
+{
+    return earlier->fields.durability > 0 || m->fields.durability == 0;
+}
+
+/* Returns true if m is leased, and an earlier message with the same ordered key has failed or
+ * is not yet deleted. */
+static bool
+is_blocked(const struct message *m)
+{
+    if (m->state != MESSAGE_LEASED || !keys_keep_order(m->queue))
+        return false;
+    /* bound: the messages of one reply, because a reply begins with the key's first message */
+    for (const struct message *earlier = keys_previous(m); earlier != NULL;
+         earlier = keys_previous(earlier))
+        if (may_block(earlier, m))
+            return true;
+    return m->delivery.is_blocked;
+}
+
+/* Marks the leased messages that follow m in its ordered key, when the lease of m ends without a
+ * delete. They need the mark because m may be dead-lettered or paged out by the time that their
+ * own leases end. */
+static void
+block_followers(struct state *s, const struct message *m)
+{
+    if (m->state != MESSAGE_LEASED || !keys_keep_order(m->queue))
+        return;
+    for (struct message *later = keys_next_in_flight(m); later != NULL;
+         later = keys_next_in_flight(later)) {
+        if (later->state != MESSAGE_LEASED || !may_block(m, later))
+            continue;
+        struct message_position position = message_position(later);
+        position.delivery.is_blocked = true;
+        message_move(s, later, &position, NULL);
+    }
+}
+
 void
 message_requeue(struct state *s, struct message *m, struct requeue *how)
 {
     assert(m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED);
-    how->attempts += !how->is_unseen;
-    if (!how->is_unseen && is_exhausted(m, how)) {
+    bool was_blocked = !how->is_unseen && is_blocked(m);
+    bool counts = !how->is_unseen && !was_blocked;
+    if (counts && how->counts_cb != NULL)
+        how->counts_cb(how->ctx, m, how->kind);
+    if (!how->is_unseen)
+        block_followers(s, m);
+    if (counts && is_exhausted(m, how)) {
         how->exhausted++;
         explain_last_failure(s, m, how);
         message_dead_letter(s, m, DEAD_ATTEMPTS, how);
@@ -120,14 +170,15 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     }
     uint64_t ready_ms = how->ready_ms;
     if (ready_ms == 0)
-        ready_ms = how->now_ms + (how->is_unseen ? 0 : retry_delay_ms(m));
+        ready_ms = how->now_ms + (counts ? retry_delay_ms(m) : 0);
     uint64_t order = keys_keep_order(m->queue) ? m->order : how->order++;
     struct message_position position = message_waiting_position(m, order, ready_ms);
-    position.deliveries -= how->is_unseen;
+    position.deliveries -= !counts;
     if (how->is_retry && position.delivery.retries < LIMIT_RETRIES)
         position.delivery.retries++;
     count_loss(&position.delivery, how);
-    struct msg_history_event event = {how->now_ms, message_consumer(m), how->kind};
+    struct msg_history_event event = {how->now_ms, message_consumer(m),
+                                      was_blocked ? MSG_HISTORY_BLOCKED : how->kind};
     message_move(s, m, &position, &event);
     waits(how, m);
 }

@@ -145,6 +145,8 @@ test("promtool accepts the metrics, rules and configuration", async (t) => {
   assert.equal(metrics.status, 0, metrics.stdout + metrics.stderr);
   const rules = spawnSync("promtool", ["check", "rules", join(root, "deploy/prometheus/holdfast.rules.yml")], { encoding: "utf8" });
   assert.equal(rules.status, 0, rules.stdout + rules.stderr);
+  const alerts = spawnSync("promtool", ["test", "rules", join(root, "deploy/prometheus/holdfast.rules.test.yml")], { encoding: "utf8" });
+  assert.equal(alerts.status, 0, alerts.stdout + alerts.stderr);
   const config = spawnSync("promtool", ["check", "config", join(root, "deploy/prometheus/prometheus.yml")], { encoding: "utf8" });
   assert.equal(config.status, 0, config.stdout + config.stderr);
 });

@@ -42,6 +42,7 @@ test("queues, messages and sessions", async () => {
   await api.ok("msg/history", { queue, id });
   await api.ok("msg/inspect", { id });
   await api.ok("msg/search", { queue, state: "dead" });
+  assert.equal((await api.ok("dlq/groups", { queue })).top.length, 1);
   await api.ok("dlq/redrive", { queue, id });
   await api.addDeadLetter(queue);
   const subscriber = await cluster.subscriber(1);

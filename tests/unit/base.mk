@@ -20,6 +20,7 @@ tests_unit_test_base_SOURCES = \
 	tests/unit/base/test_log_fields.c \
 	tests/unit/base/test_mailbox.c \
 	tests/unit/base/test_map.c \
+	tests/unit/base/test_mask.c \
 	tests/unit/base/test_mem.c \
 	tests/unit/base/test_status.c \
 	tests/unit/base/test_text.c \

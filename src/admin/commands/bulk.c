@@ -15,9 +15,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FILTER_MAX (128 + 2 * LIMIT_KEY_BYTES + LIMIT_REASON_BYTES)
-#define TEXT_IS    "text="
-
 struct bulk_job {
     struct bulk bulk;
     struct bulk_result result; /* The result of the last step. */
@@ -28,8 +25,7 @@ struct bulk_job {
     bool is_all;
     bool is_dry;
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
-    char filter[FILTER_MAX]; /* Storage for bulk.key and text. */
-    struct slice text;
+    struct filter_storage storage;
 };
 
 static bool
@@ -76,35 +72,46 @@ read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
     return is_dead && strcmp(pair, "older") == 0 && read_older(bulk, value, now_ms);
 }
 
-const char *
-command_filter_text(const char *filter)
-{
-    while (filter != NULL && !slice_begins_with(slice_from_text(filter), TEXT_IS)) {
-        filter += option_term_size(filter);
-        filter = *filter == ',' ? filter + 1 : NULL;
-    }
-    return filter;
-}
-
 static bool
-read_filters(struct bulk_job *job, const char *filter, uint64_t now_ms)
+read_filters(struct bulk *bulk,
+             struct filter_storage *storage,
+             const char *filter,
+             uint64_t now_ms)
 {
-    if (strlen(filter) >= sizeof job->filter)
+    if (strlen(filter) >= sizeof storage->terms)
         return false;
-    memcpy(job->filter, filter, strlen(filter) + 1);
-    const char *text = command_filter_text(job->filter);
-    if (text != NULL && job->bulk.states == BULK_STATE_DEAD) {
-        job->text = slice_from_text(text + strlen(TEXT_IS));
-        job->bulk.text = &job->text;
-        job->filter[text - job->filter] = '\0';
+    memcpy(storage->terms, filter, strlen(filter) + 1);
+    const char *text = option_filter_text(storage->terms);
+    if (text != NULL && bulk->states == BULK_STATE_DEAD) {
+        storage->text = slice_from_text(text + strlen(FILTER_TEXT));
+        bulk->text = &storage->text;
+        storage->terms[text - storage->terms] = '\0';
     }
     bool is_valid = filter[0] != '\0';
-    for (const char *at = job->filter; is_valid && at != NULL && *at != '\0';) {
-        char *pair = job->filter + (at - job->filter);
+    for (const char *at = storage->terms; is_valid && at != NULL && *at != '\0';) {
+        char *pair = storage->terms + (at - storage->terms);
         at = option_read_term(at, pair);
-        is_valid = read_filter(&job->bulk, pair, now_ms);
+        is_valid = read_filter(bulk, pair, now_ms);
     }
     return is_valid;
+}
+
+bool
+command_read_bulk_filter(struct command *command,
+                         struct bulk *bulk,
+                         struct filter_storage *storage)
+{
+    const char *filter = command->options.filter;
+    uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
+    if (filter == NULL || read_filters(bulk, storage, filter, now_ms))
+        return true;
+    command_fail(command, EXIT_USAGE,
+                 bulk->states == BULK_STATE_DEAD
+                     ? "--filter takes a comma-separated list of "
+                       "reason=nack|moved|damaged|attempts, key=PUBLISHERKEY, "
+                       "older=SECONDS and text=TEXT, where text= must be last"
+                     : "--filter takes key=PUBLISHERKEY");
+    return false;
 }
 
 static void
@@ -175,7 +182,6 @@ static struct bulk_job *
 job_new(struct command *command, const struct queue *q, uint8_t states)
 {
     const struct options *o = &command->options;
-    struct broker *b = replica_broker(command->node->replica);
     struct bulk_job *job = mem_calloc(1, sizeof *job);
     command->job = job; /* The command frees the job. */
     job->bulk.states = states;
@@ -183,16 +189,7 @@ job_new(struct command *command, const struct queue *q, uint8_t states)
     job->left = (uint32_t)o->count;
     job->is_dry = o->is_dry_run;
     (void)snprintf(job->queue, sizeof job->queue, "%s", q->name);
-    if (o->filter != NULL && !read_filters(job, o->filter, broker_cluster_time_ms(b))) {
-        command_fail(command, EXIT_USAGE,
-                     states == BULK_STATE_DEAD
-                         ? "--filter takes a comma-separated list of "
-                           "reason=nack|moved|damaged|attempts, key=PUBLISHERKEY, "
-                           "older=SECONDS and text=TEXT, where text= must be last"
-                         : "--filter takes key=PUBLISHERKEY");
-        return NULL;
-    }
-    return job;
+    return command_read_bulk_filter(command, &job->bulk, &job->storage) ? job : NULL;
 }
 
 void

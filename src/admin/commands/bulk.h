@@ -4,11 +4,19 @@
 #define HF_ADMIN_COMMANDS_BULK_H
 
 #include "admin/commands/task.h"
+#include "broker/operate.h"
 
-/* Returns a pointer to the term "text=" in the value of --filter, or NULL if `filter`
- * is NULL or has no such term. The term's value is the entire rest of the filter,
- * including commas. A background task accepts this term only together with --count. */
-const char *command_filter_text(const char *filter);
+/* The memory that the key and text of a parsed --filter point to. */
+struct filter_storage {
+    char terms[128 + 2 * LIMIT_KEY_BYTES + LIMIT_REASON_BYTES];
+    struct slice text;
+};
+
+/* Parses --filter, if the command has it, into bulk. The caller sets bulk->states first. If the
+ * filter is invalid, sends an error reply, frees the command and returns false. */
+bool command_read_bulk_filter(struct command *command,
+                              struct bulk *bulk,
+                              struct filter_storage *storage) MUST_USE;
 /* Redrives or purges the messages that match the options. Takes ownership of the
  * command. Each record is committed before the next is proposed, and other work runs in
  * between. The reply follows the last record. states is a mask of the BULK_STATE_

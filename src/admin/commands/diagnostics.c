@@ -7,6 +7,7 @@
  * reply immediately, because they are polled every second and each barrier would add to
  * the log. */
 #include "admin/authz.h"
+#include "admin/commands/bulk.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/table.h"
 #include "admin/commands/task.h"
@@ -15,6 +16,7 @@
 #include "diagnostics/browse.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
+#include "queue/bulk.h"
 #include "queue/subscription.h"
 
 #include <stdlib.h>
@@ -382,6 +384,13 @@ handle_msg_search(struct command *command)
         command_fail(command, EXIT_USAGE, "%s", wrong);
         return;
     }
+    struct bulk filter = {.states = search.state == BROWSE_DEAD ? BULK_STATE_DEAD
+                                                                : BULK_STATE_WAITING};
+    struct filter_storage storage;
+    if (!command_read_bulk_filter(command, &filter, &storage))
+        return;
+    search.filter = &filter;
+    search.text = &command->text;
     search.queue = find_readable(command, command->options.queue);
     if (search.queue == NULL)
         return;

@@ -1,10 +1,21 @@
-/* Implements the dlq commands, which redrive or purge dead letters. */
+/* Implements the dlq commands, which group, redrive or purge dead letters. */
 #include "admin/authz.h"
 #include "admin/commands/bulk.h"
 #include "admin/commands/table.h"
 #include "base/json.h"
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "broker/dead_letters.h"
 #include "broker/scan.h"
+#include "diagnostics/reasons.h"
 #include "queue/bulk.h"
+#include "queue/message_history.h"
+
+/* `dlq groups` stops after this many dead letters or after this time. */
+#define GROUPS_SCANNED_MAX   100000
+#define GROUPS_SCAN_MS       4000
+#define GROUPS_STEP_MESSAGES 5000
+#define GROUPS_LISTED        50
 
 /* Redrives one dead letter of a subscription. Every such redrive is a task, so that the
  * subscription's paused state and limits apply. */
@@ -87,7 +98,7 @@ handle_dlq_redrive(struct command *command)
     if (q == NULL || !caller_require(command, ACCESS_MANAGE, q->name))
         return;
     bool needs_task = o->rate != 0 || o->has_no_wait;
-    bool has_text = command_filter_text(o->filter) != NULL;
+    bool has_text = option_filter_text(o->filter) != NULL;
     if (needs_task && !o->is_all)
         command_fail(command, EXIT_USAGE, "--rate and --no-wait require --all");
     else if (q->topic != NULL)
@@ -121,4 +132,124 @@ void
 handle_dlq_purge(struct command *command)
 {
     command_bulk(command, false, BULK_STATE_DEAD);
+}
+
+/* --- Groups --- */
+
+struct groups_job {
+    uint32_t queue;    /* The queue's number. */
+    uint64_t until_ms; /* When the scan stops, on the node's monotonic clock. */
+    uint32_t
+        step_end; /* The value of reasons.scanned at which the current step ends. */
+    bool has_seen;
+    struct uuid seen; /* The last id that an earlier step has visited. */
+    struct reasons reasons;
+};
+
+static enum scan_action
+add_to_group_cb(void *ctx, struct message *m)
+{
+    struct groups_job *job = ctx;
+    if (job->reasons.scanned == job->step_end)
+        return SCAN_STOP;
+    reasons_add(&job->reasons, m);
+    return SCAN_CONTINUE;
+}
+
+static void
+print_groups(struct bytes *out, const struct queue *q, const struct reasons *reasons)
+{
+    uint32_t listed = 0;
+    if (reasons->total == 0) {
+        bytes_put_text(out, "there are no dead letters");
+        return;
+    }
+    bytes_put_text(out, "  count  reason    text\n");
+    for (uint32_t i = 0; i < reasons->count && i < GROUPS_LISTED; i++) {
+        const struct reason_group *g = &reasons->groups[i];
+        bytes_printf(out, "%7u  %-8s  %.*s\n", g->count,
+                     msg_history_dead_reason_name(g->reason), (int)g->text_size,
+                     (const char *)g->text);
+        listed += g->count;
+    }
+    if (listed < reasons->scanned)
+        bytes_printf(out, "%7u  with other texts\n", reasons->scanned - listed);
+    if (reasons->scanned < reasons->total)
+        bytes_printf(
+            out,
+            "the counts are partial: they cover the newest %u of %llu dead letters\n",
+            reasons->scanned, (unsigned long long)reasons->total);
+    bytes_printf(
+        out, "list a group with: holdfastctl dlq list --queue %s --filter 'text=TEXT'",
+        q->name);
+}
+
+/* Replies with the groups. is_complete is true if the scan has reached the oldest dead letter. */
+static void
+reply_groups(struct command *command, const struct queue *q, bool is_complete)
+{
+    struct reasons *reasons = &((struct groups_job *)command->job)->reasons;
+    struct json_writer w;
+    /* Dead letters can come and go during the scan. */
+    if (is_complete || reasons->total < reasons->scanned)
+        reasons->total = reasons->scanned;
+    reasons_sort(reasons);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", q->name);
+    reasons_put(&w, reasons, GROUPS_LISTED);
+    json_object_end(&w);
+    print_groups(&command->text, q, reasons);
+    command->then_cb = NULL;
+    command_reply_query(command);
+}
+
+/* Scans the next dead letters, newest first. Other work runs while the command waits for a
+ * barrier between two steps. */
+static void
+groups_step(struct command *command)
+{
+    struct groups_job *job = command->job;
+    const struct state *s = replica_state(command->node->replica);
+    struct broker *b = replica_broker(command->node->replica);
+    const struct queue *q = state_queue(s, job->queue);
+    struct scan_progress progress;
+    if (q == NULL) {
+        command_fail_status(command, ST_NOTFOUND, "the queue no longer exists");
+        return;
+    }
+    if (node_now_ms() >= job->until_ms || job->reasons.scanned >= GROUPS_SCANNED_MAX) {
+        reply_groups(command, q, false);
+        return;
+    }
+    struct scan_range range = scan_range_of(s, q, true);
+    range.is_backward = true;
+    range.after = job->has_seen ? &job->seen : NULL;
+    job->step_end = (uint32_t)min_u64(job->reasons.scanned + GROUPS_STEP_MESSAGES,
+                                      GROUPS_SCANNED_MAX);
+    enum status st = scan_range(b, &range, add_to_group_cb, job, &progress);
+    if (st == ST_TIMEOUT || (st == ST_OK && progress.is_end)) {
+        reply_groups(command, q, st == ST_OK);
+        return;
+    }
+    if (!command_has_scanned(command, st, groups_step))
+        return;
+    job->seen = progress.seen;
+    job->has_seen = true;
+    command->then_cb = groups_step;
+    command_wait_batch(command, broker_barrier(b));
+}
+
+void
+handle_dlq_groups(struct command *command)
+{
+    const struct queue *q = command_find_queue(command);
+    if (q == NULL)
+        return;
+    struct groups_job *job = mem_calloc(1, sizeof *job);
+    command->job = job; /* The command frees the job. */
+    job->queue = q->number;
+    job->until_ms = node_now_ms() + GROUPS_SCAN_MS;
+    job->reasons.total = dead_letters_count(replica_state(command->node->replica), q);
+    groups_step(command);
 }

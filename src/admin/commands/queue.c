@@ -24,12 +24,14 @@ put_queue(struct json_writer *w, const struct command *command, const struct que
         "saved_sessions", "administrators", "unacknowledged",
         "dead_letter",    "delayed",        "durable"};
     broker_queue_live(replica_broker(command->node->replica), q, &live);
+    live.columns[STATS_DELAYED] -= live.retrying;
     json_put_string(w, "queue", q->name);
     json_put_string(w, "kind", command_kind_name(command_kind_of(command, q)));
     json_put_string(w, "tier", q->tier == TIER_DEV ? "dev" : "standard");
     json_put_bool(w, "paused", q->is_paused);
     for (size_t i = 0; i < STATS_COLUMNS; i++)
         json_put_u64(w, columns[i], live.columns[i]);
+    json_put_u64(w, "retrying", live.retrying);
     json_put_u64(w, "leased", q->counts.leased);
     json_put_u64(w, "polls", live.polls);
     json_put_u64(w, "producers", q->producers.count);
@@ -39,6 +41,7 @@ put_queue(struct json_writer *w, const struct command *command, const struct que
     json_put_u64(w, "received_total", q->totals.received);
     json_put_u64(w, "delivered_total", q->totals.delivered);
     json_put_u64(w, "acked_total", q->totals.acked);
+    json_put_u64(w, "failed_total", q->totals.failed);
 }
 
 static void
@@ -96,13 +99,14 @@ describe_counts(struct command *command, const struct queue *q)
     bytes_printf(
         &command->text,
         "\nmessages %llu, in flight %llu, dead letters %llu, size %llu "
-        "bytes\nleased %llu, waiting polls %llu"
+        "bytes\nretrying %llu, delayed %llu, leased %llu, waiting polls %llu"
         "\nresident %llu bytes, on disk %llu bytes, paged-out messages %llu, segments "
         "%llu",
         (unsigned long long)q->counts.messages, (unsigned long long)q->counts.in_flight,
         (unsigned long long)dead_letters_count(replica_state(command->node->replica),
                                                q),
-        (unsigned long long)q->counts.memory_bytes,
+        (unsigned long long)q->counts.memory_bytes, (unsigned long long)live.retrying,
+        (unsigned long long)(live.columns[STATS_DELAYED] - live.retrying),
         (unsigned long long)q->counts.leased, (unsigned long long)live.polls,
         (unsigned long long)queue_resident_bytes(q),
         (unsigned long long)q->counts.segment_bytes,

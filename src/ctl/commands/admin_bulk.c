@@ -103,6 +103,10 @@ count_bulk(struct bulk *b)
     struct admin a;
     b->left = b->o->count;
     bool is_dead = b->target == NULL || strcmp(b->target, "dlq") == 0;
+    if (is_dead && option_filter_text(b->o->filter) != NULL)
+        return ctl_fail(b->o, CTL_USAGE,
+                        "--filter text= is not available over WebSocket: use the "
+                        "control socket or an https URL");
     enum ctl_exit code = filter_put(b->o, is_dead, &b->filter);
     if (b->o->is_dry_run)
         bytes_put_text(&b->filter, ",\"dryrun\":true");

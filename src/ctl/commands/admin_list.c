@@ -1,5 +1,6 @@
 /* Implements the commands whose replies contain CSV: message lists, counters,
  * statistics and usage. */
+#include "base/mask.h"
 #include "base/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/terminal.h"
@@ -74,6 +75,8 @@ struct listing {
     struct json_writer w;
     struct grid grid;
     uint64_t rows;
+    /* If not NULL, only dead letters with this failure text are listed (mask_matches()). */
+    const char *text;
 };
 
 static void
@@ -159,26 +162,44 @@ listing_put(struct listing *l, struct slice line)
     l->rows++;
 }
 
-/* Adds the CSV lines of a reply and returns their number. Copies the last line's
+/* Returns true if the CSV line passes the condition on the failure text, which is its last cell. */
+static bool
+is_selected(const struct listing *l, struct slice line)
+{
+    size_t at = 0;
+    if (l->text == NULL)
+        return true;
+    for (size_t commas = 0; at < line.size && commas + 1 < l->columns->count; at++)
+        commas += line.data[at] == ',';
+    return mask_matches(slice_from_text(l->text),
+                        slice_of(line.data + at, line.size - at));
+}
+
+/* Adds up to `max` of the CSV lines of a reply and returns their number. Copies the last line's
  * message id to ret_last unless that is NULL. */
 static size_t
-add_csv_rows(struct listing *l, const struct json_object *fields, char *ret_last)
+add_csv_rows(struct listing *l,
+             const struct json_object *fields,
+             uint64_t max,
+             char *ret_last)
 {
     const struct json_member *csv = json_find(fields, "csv");
     struct bytes text = {0};
     size_t count = 0;
     if (csv == NULL || json_unescape(csv->value, &text) != ST_OK)
         bytes_clear(&text);
-    for (size_t at = 0; at < text.size;) {
+    for (size_t at = 0; at < text.size && count < max;) {
         const uint8_t *end = memchr(text.data + at, '\n', text.size - at);
         size_t size = end != NULL ? (size_t)(end - text.data) - at : text.size - at;
-        listing_put(l, slice_of(text.data + at, size));
+        if (is_selected(l, slice_of(text.data + at, size))) {
+            listing_put(l, slice_of(text.data + at, size));
+            count++;
+        }
         if (ret_last != NULL && size > ID_BYTES) {
             memcpy(ret_last, text.data + at, ID_BYTES);
             ret_last[ID_BYTES] = '\0';
         }
         at += size + 1;
-        count++;
     }
     bytes_fini(&text);
     return count;
@@ -243,7 +264,7 @@ fetch_pages(struct listing *l, struct page_cursor *p, struct admin *a, uint64_t 
     bool has_more = true;
     /* Bounded by the queue's length. */
     while (code == CTL_DONE && has_more && left > 0) {
-        uint64_t wanted = left < PAGE_MAX ? left : PAGE_MAX;
+        uint64_t wanted = left < PAGE_MAX && l->text == NULL ? left : PAGE_MAX;
         code = request_page(a, p, wanted);
         if (code != CTL_DONE)
             break;
@@ -251,7 +272,7 @@ fetch_pages(struct listing *l, struct page_cursor *p, struct admin *a, uint64_t 
             return ctl_fail(a->options, CTL_REFUSED,
                             "the leader's version cannot filter a list of dead "
                             "letters: omit --filter");
-        uint64_t got = add_csv_rows(l, &a->fields, p->edge);
+        uint64_t got = add_csv_rows(l, &a->fields, left, p->edge);
         has_more = next_page(p, a, got, wanted);
         left -= got;
     }
@@ -282,6 +303,8 @@ list_messages(const struct options *o, struct page_cursor *p)
     (void)snprintf(p->edge, sizeof p->edge, "%s", edge != NULL ? edge : "");
     code = admin_begin(&a, o);
     listing_begin(&l, p->is_dead ? &DEAD_LETTERS : &MESSAGES);
+    const char *text = option_filter_text(o->filter);
+    l.text = text != NULL ? text + strlen(FILTER_TEXT) : NULL;
     if (code == CTL_DONE)
         code = fetch_pages(&l, p, &a, count);
     listing_end(&l, o, code);
@@ -396,7 +419,7 @@ run_day(const struct options *o,
         code = admin_send_request(&a, slice_of(request.data, request.size));
     listing_begin(&l, columns);
     if (code == CTL_DONE)
-        (void)add_csv_rows(&l, &a.fields, NULL);
+        (void)add_csv_rows(&l, &a.fields, UINT64_MAX, NULL);
     listing_end(&l, o, code);
     admin_end(&a);
     bytes_fini(&request);

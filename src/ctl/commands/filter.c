@@ -106,7 +106,8 @@ put_pair(const struct options *o,
         o, CTL_USAGE,
         is_dead
             ? "--filter %.*s: filter dead letters with a comma-separated list of "
-              "reason=nack|moved|damaged|attempts, older=SECS and key=PUBLISHERKEY"
+              "reason=nack|moved|damaged|attempts, older=SECS, key=PUBLISHERKEY and "
+              "text=TEXT"
             : "--filter %.*s: these messages can be filtered only by key=PUBLISHERKEY",
         (int)pair.size, (const char *)pair.data);
 }
@@ -119,7 +120,8 @@ filter_put(const struct options *o, bool is_dead, struct bytes *out)
     enum ctl_exit code = CTL_DONE;
     if (at != NULL && !utf8_is_valid(slice_from_text(at)))
         return ctl_fail(o, CTL_USAGE, "--filter is not UTF-8 text");
-    while (at != NULL && code == CTL_DONE) {
+    const char *text = is_dead ? option_filter_text(at) : NULL;
+    while (at != NULL && at != text && code == CTL_DONE) {
         char *pair = mem_alloc(option_term_size(at) + 1);
         at = option_read_term(at, pair);
         code = put_pair(o, is_dead, slice_from_text(pair), &seen, out);

@@ -24,7 +24,7 @@ struct column {
     enum cell kind;
 };
 
-#define COLUMNS_MAX 10
+#define COLUMNS_MAX 11
 
 struct list {
     const char *words[2];
@@ -38,6 +38,7 @@ static const struct list QUEUES = {{"queue", "list"},
                                    {{"name", "queue", CELL_TEXT},
                                     {"messages", "messages", CELL_NUMBER},
                                     {"unacked", "unacknowledged", CELL_NUMBER},
+                                    {"retrying", "retrying", CELL_NUMBER},
                                     {"dead", "dead_letter", CELL_NUMBER},
                                     {"publishers", "publishers", CELL_NUMBER},
                                     {"subscribers", "subscribers", CELL_NUMBER},
@@ -45,7 +46,7 @@ static const struct list QUEUES = {{"queue", "list"},
                                     {"disk", "disk_bytes", CELL_NUMBER},
                                     {"kind", "kind", CELL_TEXT},
                                     {"paused", "paused", CELL_YES}},
-                                   10};
+                                   11};
 static const struct list MEMBERS = {{"cluster", "members"},
                                     "members",
                                     {{"node", "id", CELL_NUMBER},

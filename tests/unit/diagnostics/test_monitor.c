@@ -199,6 +199,102 @@ START_TEST(the_depth_history_has_peaks_and_gaps_and_is_freed_when_unused)
 }
 END_TEST
 
+/* Settles a message of the consumer on connection 5. */
+static void
+settle(const struct uuid *id, enum outcome outcome)
+{
+    struct request *r = world_request(RPC_SETTLE, 5);
+    r->settle = (struct settle_fields){.id = *id, .has_id = true, .outcome = outcome};
+    if (outcome == OUTCOME_REJECT || outcome == OUTCOME_RELEASE)
+        r->settle.reason = world_body("no database", NULL);
+    world_send(&w, r);
+    pass(0);
+}
+
+/* Advances the clock, and checks the severity of "deliveries-failing" after each of 10 steps. */
+static void
+expect_failing_for(uint64_t ms, enum severity severity)
+{
+    for (int i = 0; i < 10; i++) {
+        pass(ms / 10);
+        ck_assert_int_eq(
+            monitor_next(&monitor, NULL)->problems.severity[PROBLEM_FAILING], severity);
+    }
+}
+
+START_TEST(an_outage_lasts_through_the_backoff_and_ends_with_an_ack)
+{
+    struct uuid ids[3];
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, 3600);
+    subscribe(&w, 5);
+    for (int i = 0; i < 3; i++) {
+        ids[i] = send_text(&w, "job", 0);
+        settle(&ids[i], OUTCOME_RELEASE);
+    }
+    expect_failing_for(14000, SEVERITY_NONE);
+    expect_failing_for(HOUR_MS, SEVERITY_CRITICAL);
+    report_problems(new_report(), NULL, NULL);
+    expect("The latest was returned for a retry: \\'no database\\'.");
+    settle(&ids[0], OUTCOME_ACK);
+    expect_failing_for(MINUTE_MS, SEVERITY_NONE);
+}
+END_TEST
+
+START_TEST(an_outage_outlasts_the_dead_lettering_of_its_messages)
+{
+    subscribe(&w, 5);
+    for (int i = 0; i < 3; i++) {
+        struct uuid id = send_text(&w, "job", 0);
+        settle(&id, OUTCOME_REJECT);
+    }
+    expect_failing_for(14 * MINUTE_MS, SEVERITY_CRITICAL);
+    expect_failing_for(20 * MINUTE_MS, SEVERITY_NONE);
+}
+END_TEST
+
+START_TEST(one_failing_message_is_a_warning_until_it_is_dead_lettered)
+{
+    subscribe(&w, 5);
+    struct uuid id = send_text(&w, "job", 0);
+    for (int i = 0; i < 3; i++) {
+        settle(&id, OUTCOME_RELEASE);
+        pass(10000);
+    }
+    expect_failing_for(MINUTE_MS, SEVERITY_WARN);
+    settle(&id, OUTCOME_REJECT);
+    expect_failing_for(MINUTE_MS, SEVERITY_NONE);
+}
+END_TEST
+
+START_TEST(a_shutdown_is_not_a_failure)
+{
+    subscribe(&w, 5);
+    for (int i = 0; i < 6; i++) {
+        struct uuid id = send_text(&w, "job", 0);
+        settle(&id, i % 2 == 0 ? OUTCOME_INTERRUPTED : OUTCOME_UNSEEN);
+    }
+    world_send(&w, world_request(RPC_LOGOUT, 5));
+    ck_assert_uint_eq(world_queue(&w)->totals.failed, 0);
+}
+END_TEST
+
+START_TEST(the_third_lost_consumer_is_an_outage)
+{
+    send_many(&w, 3 * API_ENTRIES);
+    for (uint64_t conn = 5; conn < 8; conn++) {
+        expect_failing_for(MINUTE_MS, SEVERITY_NONE);
+        subscribe(&w, conn);
+        pass(0);
+        broker_handle(w.b, &world_signal(RPC_CLOSED, conn)->rpc);
+        pass(0);
+        pass(11000);
+    }
+    expect_failing_for(3 * MINUTE_MS, SEVERITY_CRITICAL);
+    report_problems(new_report(), NULL, NULL);
+    expect("The latest lost its consumer.");
+}
+END_TEST
+
 START_TEST(the_worst_queues_are_listed_and_the_rest_is_summed)
 {
     uint64_t batch;
@@ -218,7 +314,8 @@ START_TEST(the_worst_queues_are_listed_and_the_rest_is_summed)
     ck_assert_ptr_null(monitor_next(&monitor, NULL)->rates.minutes);
     report_queues(new_report(), "");
     expect("'queues':[{'queue':'demo','kind':'queue','paused':false,'waiting':1,");
-    expect("'total':{'queues':61,'waiting':1,'in_flight':0,'dead':0,'delayed':0,'in':1."
+    expect("'total':{'queues':61,'waiting':1,'in_flight':0,'dead':0,'retrying':0,'"
+           "delayed':0,'in':1."
            "00,");
     expect("'rest':{'queues':11,'waiting':0,");
     report_queues(new_report(), "q5");
@@ -287,6 +384,11 @@ suite_monitor(void)
     tcase_add_test(tc, a_filling_disk_names_the_queue_that_grows);
     tcase_add_test(tc, missing_consumer_growth_and_stuck_consumer_are_reported);
     tcase_add_test(tc, the_depth_history_has_peaks_and_gaps_and_is_freed_when_unused);
+    tcase_add_test(tc, an_outage_lasts_through_the_backoff_and_ends_with_an_ack);
+    tcase_add_test(tc, an_outage_outlasts_the_dead_lettering_of_its_messages);
+    tcase_add_test(tc, one_failing_message_is_a_warning_until_it_is_dead_lettered);
+    tcase_add_test(tc, a_shutdown_is_not_a_failure);
+    tcase_add_test(tc, the_third_lost_consumer_is_an_outage);
     tcase_add_test(tc, the_worst_queues_are_listed_and_the_rest_is_summed);
     tcase_add_test(tc, a_long_queue_is_sampled_and_searched_in_steps);
     tcase_add_test(tc, certificate_expiry_ignores_the_skew_of_cluster_time);

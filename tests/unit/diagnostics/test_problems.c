@@ -5,6 +5,8 @@
 #include "diagnostics/problem_text.h"
 #include "diagnostics/rates.h"
 
+#include <string.h>
+
 #define NOW         UINT64_C(1796083200000)
 #define DAY         (24 * HOUR_MS)
 #define MIB         (UINT64_C(1) << 20)
@@ -27,7 +29,7 @@ expect(const struct problems *p, struct problem_subject of, const char *expected
         if (p->severity[kind] == SEVERITY_NONE)
             continue;
         problem_text_init(&s, kind, &of);
-        ck_assert(s.cause.size > 0 && s.next != NULL && p->worst == p->severity[kind]);
+        ck_assert(s.cause.size > 0 && s.next.size > 0 && p->worst == p->severity[kind]);
         bytes_printf(&all, "%s %s: %.*s", severity_name(p->severity[kind]),
                      problem_kind_name(kind), (int)s.text.size,
                      (const char *)s.text.data);
@@ -90,7 +92,42 @@ static const struct {
     {{.task_failed_ms = NOW, .task_moved = 2, .task_failure = FAILURE_TARGET_FULL},
      "warn task-failed: The last task failed after moving 2 messages."},
     {{.task_failed_ms = NOW - HOUR_MS}, ""},
+    {{.waiting = 50, .oldest_age_ms = DAY, .is_delivery_paused = true},
+     "warn paused: Delivery is paused, with 50 messages waiting."},
 };
+
+/* Each sample is a full queue. */
+static const struct {
+    struct queue_sample sample;
+    const char *advice;
+} FULL_QUEUES[] = {
+    {{.waiting = 9, .consumers = 1}, "Add consumers."},
+    {{.waiting = 9}, "Start a consumer."},
+    {{.waiting = 1, .dead = 8}, "'holdfastctl dlq purge --queue jobs'"},
+    {{.waiting = 9, .dead = 99, .is_subscription = true, .polls = 1}, "Add consumers."},
+    {{.waiting = 9, .has_foreign_dead_letter = true},
+     "'holdfastctl msg move --queue jobs'"},
+    {{.waiting = 1, .retrying = 8}, "--state retrying"},
+    {{.waiting = 1, .delayed = 8}, "Use shorter delays"},
+    {{.waiting = 1, .in_flight = 8}, "'holdfastctl session list --queue jobs'"},
+    {{.waiting = 9, .is_delivery_paused = true}, "'holdfastctl queue resume jobs'"},
+    {{.waiting = 9, .outage_ms = NOW}, "Fix the consumers."},
+    {{.waiting = 9, .retrying = 1, .has_key_limit = true}, "dlq move ID --queue jobs"},
+    {{.waiting = 1, .dedup_ids = 99, .memory_percent = 99}, "dedup-window-secs"},
+};
+
+START_TEST(the_advice_for_a_full_queue_depends_on_its_contents)
+{
+    struct problem_text s;
+    problem_text_init(
+        &s, PROBLEM_NEARLY_FULL,
+        &(struct problem_subject){.queue = &FULL_QUEUES[_i].sample, .name = "jobs"});
+    bytes_put_u8(&s.next, 0);
+    ck_assert_msg(strstr((const char *)s.next.data, FULL_QUEUES[_i].advice) != NULL,
+                  "%s", s.next.data);
+    problem_text_fini(&s);
+}
+END_TEST
 
 START_TEST(queue_sample_yields_the_expected_problem)
 {
@@ -265,6 +302,8 @@ suite_problems(void)
     tcase_add_test(tc, disk_filling_ends_only_well_above_its_threshold);
     tcase_add_test(tc, the_forecast_ignores_compaction_snapshots_and_single_steps);
     tcase_add_test(tc, the_forecast_follows_steady_growth);
+    tcase_add_loop_test(tc, the_advice_for_a_full_queue_depends_on_its_contents, 0,
+                        ROWS(FULL_QUEUES));
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,0 +1,36 @@
+# Tests the alert rules. Run `promtool test rules holdfast.rules.test.yml`.
+rule_files:
+  - holdfast.rules.yml
+evaluation_interval: 15s
+
+tests:
+  - name: failing deliveries raise one alert that survives a change of the cause and of the leader
+    interval: 15s
+    input_series:
+      - series: holdfast_queue_failing{instance="node1", queue="jobs", cause="none"}
+        values: 0 0 stale
+      - series: holdfast_queue_failing{instance="node1", queue="jobs", cause="retried"}
+        values: _ _ 1 1 stale
+      - series: holdfast_queue_failing{instance="node2", queue="jobs", cause="none"}
+        values: _ _ _ _ _ 0 0 stale _ _ 0x20
+      - series: holdfast_queue_failing{instance="node2", queue="jobs", cause="consumer_lost"}
+        values: _ _ _ _ _ _ _ 1 1 1 stale
+      - series: holdfast_queue_failing{instance="node1", queue="healthy", cause="none"}
+        values: 0x30
+    alert_rule_test:
+      - {eval_time: 15s, alertname: HoldfastDeliveriesFailing, exp_alerts: []}
+      - eval_time: 30s
+        alertname: HoldfastDeliveriesFailing
+        exp_alerts:
+          - exp_labels: {queue: jobs, severity: critical}
+            exp_annotations:
+              summary: Deliveries from queue jobs are failing and nothing is acknowledged
+              description: "Latest cause: retried. holdfastctl problems shows the consumer's failure reason. Check the consumers' logs, and run holdfastctl queue pause jobs to save the messages' attempts."
+      - eval_time: 90s
+        alertname: HoldfastDeliveriesFailing
+        exp_alerts:
+          - exp_labels: {queue: jobs, severity: critical}
+            exp_annotations:
+              summary: Deliveries from queue jobs are failing and nothing is acknowledged
+              description: "holdfastctl problems shows the consumer's failure reason. Check the consumers' logs, and run holdfastctl queue pause jobs to save the messages' attempts."
+      - {eval_time: 5m, alertname: HoldfastDeliveriesFailing, exp_alerts: []}
