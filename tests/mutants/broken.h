@@ -71,16 +71,18 @@ enum broken {
     /* Queue: messages are delivered by arrival instead of in the queue's delivery
      * order. */
     BROKEN_ORDER,
-    BROKEN_NACK,     /* Queue: a rejected message is not dead-lettered. */
-    BROKEN_END,      /* Queue: a session that ends loses in-flight messages. */
-    BROKEN_LEASE,    /* Queue: a lease is dropped at failover. */
-    BROKEN_HANDLE,   /* Queue: lease numbers restart when a message is requeued. */
-    BROKEN_COUNT,    /* Queue: the delivery count is reset when a lease ends. */
-    BROKEN_RETRY,    /* Queue: a requeued message skips its retry delay. */
-    BROKEN_KEYS,     /* Queue: an ordered message key blocks no messages. */
-    BROKEN_LIMIT,    /* Queue: a message key has no in-flight limit. */
-    BROKEN_SNAPSHOT, /* Queue: a snapshot lacks one message. */
-    BROKEN_BODY,     /* Queue: a snapshot has one wrong byte in a body. */
+    BROKEN_NACK,    /* Queue: a rejected message is not dead-lettered. */
+    BROKEN_END,     /* Queue: a session that ends loses in-flight messages. */
+    BROKEN_LEASE,   /* Queue: a lease is dropped at failover. */
+    BROKEN_HANDLE,  /* Queue: lease numbers restart when a message is requeued. */
+    BROKEN_COUNT,   /* Queue: the delivery count is reset when a lease ends. */
+    BROKEN_RETRY,   /* Queue: a requeued message skips its retry delay. */
+    BROKEN_BLOCKED, /* Queue: a message is not marked as blocked behind a failed one. */
+    BROKEN_RETRY_COUNT, /* Queue: a delivery resets the retry count. */
+    BROKEN_KEYS,        /* Queue: an ordered message key blocks no messages. */
+    BROKEN_LIMIT,       /* Queue: a message key has no in-flight limit. */
+    BROKEN_SNAPSHOT,    /* Queue: a snapshot lacks one message. */
+    BROKEN_BODY,        /* Queue: a snapshot has one wrong byte in a body. */
 
     /* In the fair key mode, messages are delivered by age alone, regardless of their
      * message keys. */

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "client.h"
 #include "outputs.h"
+#include "queue/message_history.h"
 #include "segments.h"
 
 #include <assert.h>
@@ -335,8 +336,9 @@ void
 checker_try(struct checker *k, const struct op *op)
 {
     struct known *m = op->message;
-    if (op->is_unseen) {
+    if (op->is_return) {
         m->was_returned = true; /* The request cannot remove the message. */
+        m->retries_sent += op->is_retry;
         return;
     }
     if (op->kind == OP_SETTLE || is_admin_settle(op))
@@ -412,6 +414,24 @@ check_delay(struct sim *s,
             (unsigned long long)(s->now_us - m->sent_us));
 }
 
+/* Checks the count that max-retries limits. Retries are not synced, so a machine crash may undo
+ * one. */
+static void
+check_retries(struct sim *s, struct sim_node *leader, const struct known *m)
+{
+    const struct queue *q = sim_queue(leader);
+    const struct message *stored = q == NULL ? NULL : queue_message(q, &m->id);
+    if (stored == NULL || s->options.mode != MODE_KILLS || m->fields.durability == 0 ||
+        msg_history_may_be_redriven(stored))
+        return;
+    if (stored->delivery.retries < m->retries_confirmed ||
+        stored->delivery.retries > m->retries_sent)
+        sim_violation(
+            s, "retry-count: m%llu has %u retries, but %u were sent and %u confirmed",
+            (unsigned long long)m->key, stored->delivery.retries, m->retries_sent,
+            m->retries_confirmed);
+}
+
 static void
 check_delivery(struct checker *k,
                struct sim *s,
@@ -432,6 +452,7 @@ check_delivery(struct checker *k,
                       "fields-intact: m%llu is delivered without a delivery count in "
                       "extended mode",
                       key);
+    check_retries(s, leader, m);
     s->counts.delivered++;
     if (m->is_uncertain)
         /* The delivery proves that the redrive was committed. */

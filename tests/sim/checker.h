@@ -68,8 +68,10 @@ struct known {
     struct message_fields fields; /* The fields with which the message was published. */
     /* The number of acks, nacks, deletes and moves that were sent and not rejected. */
     uint32_t tries;
-    uint32_t dead_tries;  /* How many of `tries` would dead-letter the message. */
-    bool was_returned;    /* True if a consumer has sent a nack with "unseen" for it. */
+    uint32_t dead_tries; /* How many of `tries` would dead-letter the message. */
+    bool was_returned;   /* True if a consumer has sent a nack that requeues it. */
+    uint32_t retries_sent;
+    uint32_t retries_confirmed;
     uint32_t admin_tries; /* How many of `tries` came from administrators. */
     /* The number of attempts to delete the message from the dead-letter queue. */
     uint32_t dlq_tries;

@@ -7,6 +7,8 @@
  *   not-early       A message is not delivered before its delay or retry delay ends.
  *   stays-deleted   A message is not delivered after SQS would have confirmed its delete.
  *   key-order       With ordered keys, a message waits for earlier messages of its key.
+ *   blocked-attempt A delivery does not count if an earlier message with the same ordered key
+ *                   was in the same reply and is not deleted.
  *   key-limit       With a key limit of 1, one message per key is leased at a time.
  *   undelivered     A lease that is released as undelivered never reaches a client.
  *   no-loss         A message exists until a client tries to delete it.
@@ -36,6 +38,9 @@ struct pulled {
     uint32_t lives;      /* How often the delivery count was reset. */
     /* The lease of the last checked delivery, or 0 if it was revoked. */
     uint32_t lease;
+    /* The serial number of the message with the same key that preceded this one in the reply of
+     * its last delivery, or 0. */
+    uint64_t follows;
     uint64_t passed_leases;   /* Bit n is set if a client was sent lease n. */
     uint64_t released_leases; /* Bit n is set if lease n was released as undelivered. */
     bool is_tried;            /* True if a delete was sent. */
@@ -206,7 +211,7 @@ check_given(struct sim *s,
         sim_violation(
             s, "not-early: p%llu is delivered before its retry delay ends at %llu ms",
             key, (unsigned long long)m->ready_ms);
-    m->lives += got->deliveries <= m->deliveries;
+    m->lives += got->deliveries + (m->follows != 0) <= m->deliveries;
     if (m->lives > s->pulls->tasks || got->deliveries > pull_world(s).deliveries)
         sim_violation(s, "max-deliveries: p%llu exceeds the limit with delivery %u",
                       key, m->given + 1);
@@ -251,7 +256,7 @@ check_key(struct sim *s,
         const struct pulled *other = &s->pulls->all[i - 1];
         if (other == m || other->is_tried)
             continue;
-        if (is_ordered && lives_before(q, other, m))
+        if (is_ordered && m->follows == 0 && lives_before(q, other, m))
             sim_violation(s, "key-order: p%llu is delivered before p%llu is deleted",
                           key, (unsigned long long)i);
         if (is_limited && other->until_ms > begin_ms)
@@ -261,13 +266,13 @@ check_key(struct sim *s,
 }
 
 /* Records a lease. After the last delivery there is no retry delay, because the message
- * is dead-lettered and a task can return it immediately. */
+ * is dead-lettered and a task can return it immediately. A blocked message has no retry delay either. */
 static void
 hold(const struct sim *s, struct pulled *m, uint64_t until_ms)
 {
     m->until_ms = until_ms;
     m->ready_ms = until_ms;
-    if (m->deliveries < pull_world(s).deliveries)
+    if (m->deliveries < pull_world(s).deliveries && m->follows == 0)
         m->ready_ms += 1000 * PULL_RETRY_SECS;
 }
 
@@ -344,6 +349,8 @@ pull_reported(struct sim *s,
         check_given(s, c, m, got, api_request->lease_secs);
         m->deliveries = got->deliveries;
         m->lease = got->handle.lease;
+        uint64_t before = i == 0 ? 0 : key_of(s, by_body(s, got[-1].body));
+        m->follows = before % 2 == key_of(s, m) % 2 ? before : 0;
         check_key(s, conn, m, got->until_ms - 1000 * api_request->lease_secs);
         m->given++;
         hold(s, m, got->until_ms);
@@ -394,6 +401,20 @@ pull_released(struct sim *s, const struct message *released)
                    (unsigned long long)key_of(s, m));
     m->released_leases |= lease_bit(released->delivery.lease);
     check_undelivered(s, m);
+}
+
+void
+pull_attempt_counts(struct sim *s, const struct message *leased)
+{
+    const struct pulled *m = by_body(s, leased->body);
+    if (m == NULL || m->follows == 0 || m->lease != leased->delivery.lease ||
+        s->options.mode != MODE_KILLS || pull_world(s).retention_secs != 0)
+        return;
+    if (!s->pulls->all[m->follows - 1].is_tried)
+        sim_violation(s,
+                      "blocked-attempt: p%llu uses an attempt although it is blocked "
+                      "behind p%llu",
+                      (unsigned long long)key_of(s, m), (unsigned long long)m->follows);
 }
 
 void

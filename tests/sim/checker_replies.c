@@ -64,7 +64,8 @@ reported_settle(struct sim *s,
 {
     struct known *m = op->message;
     const struct known_session *session = s->clients[conn->client].session;
-    if (code == 0 && op->is_unseen) {
+    if (code == 0 && op->is_return) {
+        m->retries_confirmed += op->is_retry;
         checker_prove(s, session, op->sent_us);
         if (m->last_conn == conn->number)
             m->last_conn = 0; /* The connection may get the message again. */
@@ -83,10 +84,10 @@ reported_settle(struct sim *s,
                           (unsigned long long)m->last_us);
         return;
     }
-    if (!op->is_unseen)
+    if (!op->is_return)
         untry(op, false, !op->is_ack);
     if (code == FAILURE_NACK && m->fields.durability == 0 && !op->is_ack &&
-        !op->is_unseen)
+        !op->is_return)
         return;
     if (code != FAILURE_NO_MESSAGE)
         sim_violation(s, "m%llu (d%u): %s refused with %u", key_of(m),

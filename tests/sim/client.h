@@ -41,8 +41,10 @@ struct op {
     enum op_kind kind;
     bool is_reported; /* True if the checker has seen the broker send the reply. */
     bool is_ack;      /* For OP_SETTLE: true for an ack, false for a nack. */
-    /* For OP_SETTLE: true if the nack returns the message unseen, which requeues it. */
-    bool is_unseen;
+    /* For OP_SETTLE: true if the nack requeues the message. */
+    bool is_return;
+    bool
+        is_retry; /* If is_return is set: true for a retry, and false for an unseen message. */
     bool was_held;  /* For OP_SETTLE: true if the session had the message in flight. */
     bool is_resume; /* For OP_LOGIN: true if the login resumes a consumer session. */
     bool is_replay;

@@ -101,8 +101,12 @@ start_redrive(struct sim *s)
 static struct api_request *
 make_receive(struct sim *s, struct sim_client *c)
 {
+    /* The client processes only the first message of a batch, and abandons the others. */
+    bool is_batch = pull_world(s).key_mode == KEY_MODE_ORDERED && sim_chance(s, 500);
     struct api_request *api_request =
-        new_request(c, sim_chance(s, 100) ? API_PEEK : API_RECEIVE);
+        api_request_new(sim_chance(s, 100) ? API_PEEK : API_RECEIVE, c->conn->number,
+                        slice_from_text(PULL_QUEUE), is_batch ? 3 : 1);
+    assert(api_request != NULL);
     api_request->has_lease = api_request->has_wait = true;
     api_request->lease_secs = (uint32_t)sim_range(s, 1, PULL_LEASE_SECS);
     api_request->wait_secs = (uint32_t)sim_range(s, 0, 2);

@@ -1,7 +1,7 @@
 /* Simulated subscribers. They ack or nack messages after a delay or never, change their
- * capacity, log out, disconnect, resume (sometimes too late) and abandon sessions.
- * Those in extended mode also use capacity 0, return messages unseen, and exceed their
- * consumer timeout.
+ * capacity, log out, disconnect, resume (sometimes too late) and abandon sessions. Those
+ * in extended mode also use capacity 0, return messages unseen or for a retry, and exceed their consumer
+ * timeout.
  *
  * After publishing has stopped, each subscriber starts a new session, so that it knows
  * all its in-flight messages, and acks everything. */
@@ -72,21 +72,26 @@ settle(struct sim *s, struct sim_client *c, struct holding *h, bool is_ack)
     struct op *op = client_begin(s, c, OP_SETTLE);
     op->message = m;
     op->is_ack = is_ack;
-    op->is_unseen = !is_ack && subscriber_is_extended(c) && sim_chance(s, 500);
+    op->is_return = !is_ack && subscriber_is_extended(c) && sim_chance(s, 700);
+    op->is_retry = op->is_return && sim_chance(s, 600);
     op->was_held = checker_is_held(h, c->conn);
     checker_release(h);
     checker_try(s->checker, op);
     sim_log_client(s, "c%u -> n%u: %s m%llu", c->id, c->conn->node,
                    is_ack          ? "ack"
-                   : op->is_unseen ? "unseen"
+                   : op->is_retry  ? "retry"
+                   : op->is_return ? "unseen"
                                    : "nack",
                    (unsigned long long)m->key);
     struct request *r = client_request(c, op, RPC_SETTLE);
     r->settle.id = m->id;
     r->settle.has_id = true;
     r->settle.outcome = is_ack          ? OUTCOME_ACK
-                        : op->is_unseen ? OUTCOME_UNSEEN
+                        : op->is_retry  ? OUTCOME_RELEASE
+                        : op->is_return ? OUTCOME_UNSEEN
                                         : OUTCOME_REJECT;
+    r->settle.has_retry = op->is_retry;
+    r->settle.retry_ms = op->is_retry ? sim_range(s, 0, 300) : 0;
     client_send(s, c, r);
 }
 

@@ -4,7 +4,9 @@
 #include "broker/batch.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
+#include "checker.h"
 #include "mutant.h"
+#include "pull.h"
 #include "queue/admin.h"
 #include "queue/index.h"
 #include "queue/leased.h"
@@ -169,6 +171,13 @@ __wrap_message_move(struct state *s,
         position.deliveries = 0;
     if (is_back && mutant_breaks(BROKEN_RETRY) && event != NULL)
         position.ready_ms = event->at_ms;
+    if (mutant_breaks(BROKEN_BLOCKED))
+        position.delivery.is_blocked = false;
+    if (mutant_breaks(BROKEN_RETRY_COUNT) && to->state == MESSAGE_UNACKED)
+        position.delivery.retries = 0;
+    if (m->state == MESSAGE_LEASED && event != NULL &&
+        position.deliveries == m->deliveries)
+        pull_attempt_counts(checker_world(), m);
     struct queue *from = m->queue;
     bool is_run =
         event != NULL && event->kind == MSG_HISTORY_REDRIVEN && to->queue != from;

@@ -64,6 +64,8 @@ void pull_try_task(struct sim *s);
 /* Returns true if few deliverable messages remain. The queue is kept short so that the
  * same messages are redelivered often. */
 bool pull_is_short(const struct sim *s);
+/* Checks a message whose lease ends without a delete and counts as an attempt. */
+void pull_attempt_counts(struct sim *s, const struct message *leased);
 /* Records that a delete or a lease change is about to be sent. */
 void pull_try(struct sim *s,
               const struct sim_client *c,
