@@ -10,8 +10,7 @@ import { Proxy } from "./proxy.mjs";
 import { ScenarioRun } from "./steps.mjs";
 
 const built = (path) => join(root, "build", path);
-// `driver` is the command of a language's driver, and `tests` has the commands of its own tests. A language with
-// `isPending` still has the previous driver interface and is skipped.
+// `driver` is the command of a language's driver, and `tests` has the commands of its own tests.
 const LANGUAGES = {
   c: {
     driver: [built("tests/clients/driver")],
@@ -28,9 +27,8 @@ const LANGUAGES = {
     ],
   },
   go: {
-    isPending: true,
     driver: [built("clients/go/driver")],
-    tests: [],
+    tests: [[process.execPath, join(root, "tests/clients/go/library.test.mjs")]],
   },
 };
 
@@ -143,16 +141,14 @@ async function runTests(shared, language, [command, ...args]) {
   }
 }
 
-const { values: flags, positionals: requested } = parseArgs({
+const { values: flags, positionals: languages } = parseArgs({
   options: { short: { type: "boolean" }, only: { type: "string" } },
   allowPositionals: true,
 });
-if (requested.length === 0 || !requested.every((name) => name in LANGUAGES)) {
+if (languages.length === 0 || !languages.every((name) => name in LANGUAGES)) {
   console.error(`usage: run.mjs [--short] [--only PATTERN] ${Object.keys(LANGUAGES).join("|")}...`);
   process.exit(2);
 }
-const languages = requested.filter((name) => !LANGUAGES[name].isPending);
-if (languages.length === 0) process.exit(0);
 for (const name of ["HOLDFAST_URL", "HOLDFAST_ACCESS_KEY", "HOLDFAST_CA"]) delete process.env[name];
 const scenarios = JSON.parse(readFileSync(join(root, "tests/clients/scenarios.json"))).filter(
   ({ name, long }) => new RegExp(flags.only).test(name) && !(long && flags.short),

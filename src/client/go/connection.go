@@ -5,219 +5,224 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
-	"math/rand"
+	"errors"
 	"net"
 	"net/http"
 	"sort"
-	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/coder/websocket"
-	"github.com/coder/websocket/wsjson"
 )
 
 const (
 	maxIdleIntervals = 3
-	minBackoff       = 100 * time.Millisecond
-	maxBackoff       = 3 * time.Second
-	stableAfter      = 5 * time.Second
+	maxFrameBytes    = 16 << 20 // This exceeds the largest delivery, whose body can grow sixfold by escaping.
 )
 
-// A frame is a reply if it has a Status. Otherwise it is a delivery or another push from the server.
+// fields is the JSON object of a request.
+type fields map[string]any
+
+// A frame is a message from the server. It is a reply if it has a Status, a delivery if it has a Body, and otherwise a
+// revocation.
 type frame struct {
-	Message
-	Status, Reason, SessionID, ProducerID, Body string
-	Code, Type                                  int
-}
-
-// A reconnector opens a new connection whenever the previous one ends. Only one goroutine may use it.
-type reconnector struct {
-	*connection
-	queue    *Queue
-	timeout  time.Duration // the maximum duration of an outage
-	deadline time.Time     // the time at which the current outage becomes an error
-	attempt  int
-	delay    time.Duration
-	random   *rand.Rand
-}
-
-func (q *Queue) newReconnector(timeout time.Duration) *reconnector {
-	r := rand.New(rand.NewSource(time.Now().UnixNano()))
-	return &reconnector{queue: q, timeout: timeout, deadline: time.Now().Add(timeout), attempt: r.Intn(1 << 16), random: r}
-}
-
-// connect retries until the login succeeds, a permanent error occurs or the deadline passes. If login is nil, it only
-// opens a connection.
-func (l *reconnector) connect(ctx context.Context, login any) (*frame, *Error) {
-	if l.connection != nil && l.isLoggedIn {
-		l.deadline = time.Now().Add(l.timeout)
+	Status, Reason        string
+	Code                  int
+	SessionID, ProducerID string
+	Settings              struct {
+		ConsumerTimeoutSecs int64 `json:"consumer-timeout-secs"`
+		MaxCapacity         int   `json:"max-subscriber-capacity"`
 	}
-	ctx, cancel := context.WithDeadline(ctx, l.deadline)
+	Result   struct{ Differences map[string]json.RawMessage }
+	TimedOut bool
+
+	ID, PublisherKey, Kind, Topic string
+	Body                          *string
+	Type, Deliveries              int
+	Attributes                    map[string]string
+	RecDat                        int64
+	SequenceNumber                uint64 `json:"sequence_number"`
+	AcceptedAt                    int64  `json:"accepted_at"`
+	Replayed                      bool
+	DeadDeliveries                int    `json:"dead_deliveries"`
+	DeadReason                    string `json:"dead_reason"`
+	DeadAt                        int64  `json:"dead_at"`
+}
+
+// err returns the error of a failure reply.
+func (f *frame) err() *Error { return &Error{Code: f.Code, Reason: f.Reason} }
+
+// A connection is one WebSocket. One goroutine reads it and runs the callbacks, one writes, and one checks the
+// heartbeat. The lock of the connection's role protects its fields, and is held during the callbacks.
+type connection struct {
+	url           string
+	ws            *websocket.Conn
+	lock          sync.Locker
+	ctx           context.Context // ends with the connection, and its cause is the reason
+	cancel        context.CancelCauseFunc
+	idleIntervals atomic.Int32
+	hasOutput     chan struct{}
+
+	output    [][]byte
+	onReplies []func(*frame) // in request order, which is also the order of the replies
+	onPush    func(*frame)
+	replies   int
+}
+
+// dial opens a connection. One host name may cover all nodes, so rotation selects the address to try first.
+func (c *config) dial(ctx context.Context, url string, rotation int, lock sync.Locker) (*connection, *Error) {
+	dialCtx, cancel := context.WithTimeout(ctx, maxIdleIntervals*c.Heartbeat)
 	defer cancel()
-	for l.connection == nil || l.backOff(ctx) {
-		l.attempt++
-		rounds, index := l.attempt/len(l.queue.urls), l.attempt%len(l.queue.urls)
-		l.connection = &connection{url: l.queue.urls[index], began: time.Now()}
-		l.ws, l.err = l.queue.open(ctx, l.url, rounds+index)
-		if login == nil && (l.err == nil || l.err.Code == CodeCertificate) {
-			return nil, l.err
-		} else if l.err == nil {
-			if reply := l.logIn(ctx, login, l.queue.options.Heartbeat); reply != nil {
-				l.queue.options.Listener(Event{"connected", l.url, nil})
-				return reply, nil
-			}
-		}
-		if code := l.err.Code; !isBusy(code) && code != CodeCertificate && code != CodeConnection {
-			return nil, l.err
-		}
-	}
-	return nil, &Error{CodeTimeout, "timed out while connecting: " + l.err.Reason, ctx.Err()}
-}
-
-// isBusy reports whether code means a server error or that the queue has reached its client limit.
-func isBusy(code int) bool { return code/100 == 5 || code == 620 }
-
-// backOff waits before the next attempt, with exponential backoff and jitter. It returns false if ctx ends first.
-func (l *reconnector) backOff(ctx context.Context) bool {
-	if ctx.Err() == nil {
-		l.queue.options.Listener(Event{"disconnected", l.url, l.err})
-	}
-	if l.delay *= 2; l.delay == 0 || l.hasReply || time.Since(l.began) > stableAfter {
-		l.delay = minBackoff
-	} else if l.delay > maxBackoff {
-		l.delay = maxBackoff
-	}
-	return !receive(ctx, time.After(l.delay/2+time.Duration(l.random.Int63n(int64(l.delay/2))))).IsZero()
-}
-
-func (q *Queue) open(ctx context.Context, url string, rotation int) (*websocket.Conn, *Error) {
-	ctx, cancel := context.WithTimeout(ctx, maxIdleIntervals*q.options.Heartbeat)
-	defer cancel()
-	// One host name may cover all nodes, so the value of rotation selects the address to try first.
-	dial := func(_ context.Context, network, address string) (conn net.Conn, err error) {
-		host, port, _ := net.SplitHostPort(address)
-		dialer := tls.Dialer{Config: &tls.Config{RootCAs: q.roots, ServerName: host}}
-		found, err := net.DefaultResolver.LookupHost(ctx, host)
+	dialTLS := func(_ context.Context, network, address string) (conn net.Conn, err error) {
+		host, port, _ := net.SplitHostPort(address) // net/http always supplies a port.
+		dialer := tls.Dialer{Config: &tls.Config{RootCAs: c.roots, ServerName: host}}
+		found, err := net.DefaultResolver.LookupHost(dialCtx, host)
 		sort.Strings(found)
 		for i := 0; i < len(found) && conn == nil && !isBadCertificate(err); i++ {
-			conn, err = dialer.DialContext(ctx, network, net.JoinHostPort(found[(rotation+i)%len(found)], port))
+			conn, err = dialer.DialContext(dialCtx, network, net.JoinHostPort(found[(rotation+i)%len(found)], port))
 		}
 		return conn, err
 	}
-	client := &http.Client{Transport: &http.Transport{DialTLSContext: dial}}
+	client := &http.Client{Transport: &http.Transport{DialTLSContext: dialTLS}}
 	defer client.CloseIdleConnections()
-	ws, response, err := websocket.Dial(ctx, url, &websocket.DialOptions{HTTPClient: client})
+	ws, response, err := websocket.Dial(dialCtx, url, &websocket.DialOptions{HTTPClient: client})
 	switch {
-	case err == nil:
-		return ws, nil
 	case response != nil && response.StatusCode == http.StatusBadRequest:
-		return nil, errorf(CodeNoSuchQueue, "%s: the queue does not exist", url)
+		return nil, errorf(CodeNoSuchQueue, "%s: HTTP status 400", url)
 	case isBadCertificate(err):
 		return nil, errorf(CodeCertificate, "%w (check the CA option)", err)
+	case err != nil:
+		return nil, errorf(CodeConnection, "%w", err)
 	}
-	return nil, errorf(CodeConnection, "%w", err)
+	ws.SetReadLimit(maxFrameBytes)
+	conn := &connection{url: url, ws: ws, lock: lock, hasOutput: make(chan struct{}, 1), onPush: func(*frame) {}}
+	conn.ctx, conn.cancel = context.WithCancelCause(ctx)
+	context.AfterFunc(conn.ctx, func() { _ = ws.CloseNow() })
+	go conn.write()
+	go conn.every(c.Heartbeat, conn.checkHeartbeat)
+	return conn, nil
 }
 
-func isBadCertificate(err error) bool { return err != nil && strings.Contains(err.Error(), "x509:") }
-
-// A connection is one WebSocket. When it ends, frames is closed and err holds the reason.
-type connection struct {
-	url                  string
-	began                time.Time
-	ws                   *websocket.Conn
-	frames               chan *frame
-	err                  *Error
-	idleIntervals        atomic.Int32
-	isLoggedIn, hasReply bool
+func isBadCertificate(err error) bool {
+	var verification *tls.CertificateVerificationError
+	return errors.As(err, &verification)
 }
 
-// logIn sends the login request and returns the reply. It returns nil if the login failed or the connection ended.
-func (c *connection) logIn(ctx context.Context, login any, heartbeat time.Duration) (reply *frame) {
-	// The buffer exceeds the server's limit on pending requests, so a blocked send never stops the reader.
-	c.frames = make(chan *frame, 4096)
-	go c.read(heartbeat)
-	c.send(ctx, toJSON(login))
-	reply = receive(ctx, c.frames)
-	if c.isLoggedIn = reply != nil && reply.Code == 0; c.isLoggedIn {
-		return reply
-	}
-	if c.end(); reply != nil {
-		c.err = errorf(reply.Code, "%s", reply.Reason)
-	}
-	return nil
-}
-
-// send writes a frame. It ignores errors because the reader detects the failure and its reason.
-func (c *connection) send(ctx context.Context, text []byte) {
-	_ = c.ws.Write(ctx, websocket.MessageText, text)
-}
-
-func (c *connection) end() {
-	c.ws.CloseNow()
-	for range c.frames {
-	}
-}
-
-func (c *connection) read(heartbeat time.Duration) {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	defer close(c.frames)
-	go c.watch(ctx, heartbeat)
-	c.ws.SetReadLimit(-1)
-	for c.err == nil {
-		var f frame
-		switch err := wsjson.Read(context.Background(), c.ws, &f); {
-		case c.idleIntervals.Swap(0) > maxIdleIntervals:
-			c.err = errorf(CodeConnection, "%s: heartbeat timeout", c.url)
-		case websocket.CloseStatus(err) == websocket.StatusMessageTooBig:
-			c.err = errorf(CodeTooLarge, "the message is longer than the queue's max-ws-msg-len")
-		case err != nil:
-			c.err = &Error{CodeConnection, c.url + ": the connection was closed", err}
-		default:
-			c.frames <- &f
-		}
-	}
-}
-
-func (c *connection) watch(ctx context.Context, heartbeat time.Duration) {
-	for !receive(ctx, time.After(heartbeat)).IsZero() {
-		if intervals := c.idleIntervals.Add(1); intervals > maxIdleIntervals {
-			c.ws.CloseNow()
-		} else if intervals > 1 {
-			go func() {
-				if c.ws.Ping(ctx) == nil {
-					c.idleIntervals.Store(0)
-				}
-			}()
-		}
-	}
-}
-
-// receive returns the next value from the channel, or the zero value if ctx ends first.
-func receive[T any](ctx context.Context, channel <-chan T) (value T) {
+// request queues a request and never blocks. onReply is not called if the connection ends before the reply arrives.
+// The caller holds the lock.
+func (c *connection) request(text []byte, onReply func(*frame)) {
+	c.output = append(c.output, text)
+	c.onReplies = append(c.onReplies, onReply)
 	select {
-	case value = <-channel:
-	case <-ctx.Done():
+	case c.hasOutput <- struct{}{}:
+	default:
 	}
-	return value
 }
 
-// toJSON is like json.Marshal without HTML escaping, which could make a message up to six times as long.
-func toJSON(request any) []byte {
+// end closes the connection at once. The first error becomes the result of read.
+func (c *connection) end(err *Error) { c.cancel(err) }
+
+// read dispatches frames until the connection ends, and returns the reason.
+func (c *connection) read() *Error {
+	for c.ctx.Err() == nil {
+		var f frame
+		_, text, err := c.ws.Read(context.Background())
+		if err == nil {
+			err = json.Unmarshal(text, &f)
+		}
+		c.idleIntervals.Store(0)
+		switch {
+		case websocket.CloseStatus(err) == websocket.StatusMessageTooBig:
+			c.end(errorf(CodeTooLarge, "the message is too large"))
+		case err != nil:
+			c.end(errorf(CodeConnection, "%s: the connection was closed: %w", c.url, err))
+		default:
+			c.dispatch(&f)
+		}
+	}
+	if err, ok := context.Cause(c.ctx).(*Error); ok {
+		return err
+	}
+	return errorf(CodeConnection, "%s: %w", c.url, context.Cause(c.ctx))
+}
+
+func (c *connection) dispatch(f *frame) {
+	c.lock.Lock()
+	defer c.lock.Unlock()
+	switch {
+	case f.Status == "":
+		c.onPush(f)
+	case len(c.onReplies) == 0:
+		c.end(errorf(CodeConnection, "%s: the server sent a reply without a request", c.url))
+	default:
+		onReply := c.onReplies[0]
+		c.onReplies[0], c.onReplies = nil, c.onReplies[1:]
+		c.replies++
+		onReply(f)
+	}
+}
+
+func (c *connection) write() {
+	for {
+		select {
+		case <-c.ctx.Done():
+			return
+		case <-c.hasOutput:
+		}
+		c.lock.Lock()
+		output := c.output
+		c.output = nil
+		c.lock.Unlock()
+		for _, text := range output {
+			if c.ws.Write(context.Background(), websocket.MessageText, text) != nil {
+				return // The reader detects the failure and its reason.
+			}
+		}
+	}
+}
+
+// every calls action at the interval until the connection ends.
+func (c *connection) every(interval time.Duration, action func()) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-c.ctx.Done():
+			return
+		case <-ticker.C:
+			action()
+		}
+	}
+}
+
+// checkHeartbeat counts intervals instead of elapsed time, which avoids a false timeout after the process was paused.
+func (c *connection) checkHeartbeat() {
+	if intervals := c.idleIntervals.Add(1); intervals > maxIdleIntervals {
+		c.end(errorf(CodeConnection, "%s: heartbeat timeout", c.url))
+	} else if intervals > 1 {
+		go c.ping()
+	}
+}
+
+// ping blocks until the pong arrives or the connection ends.
+func (c *connection) ping() {
+	if c.ws.Ping(c.ctx) == nil {
+		c.idleIntervals.Store(0)
+	}
+}
+
+// marshal is like json.Marshal without HTML escaping, which could make a message up to six times as long.
+func marshal(value any) ([]byte, error) {
 	var text bytes.Buffer
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(request) // encoding strings and integers cannot fail
-	return text.Bytes()
+	err := encoder.Encode(value)
+	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), err
 }
 
-// put sends the value on the channel. It returns false if ctx ends first.
-func put[T any](ctx context.Context, channel chan<- T, value T) bool {
-	select {
-	case channel <- value:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+// encode marshals a request that consists of strings and integers, which cannot fail.
+func encode(request any) []byte {
+	text, _ := marshal(request)
+	return text
 }

@@ -2,235 +2,308 @@ package holdfast
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
-	"math"
-	"strings"
+	"runtime/debug"
+	"slices"
 	"time"
-	"unicode"
 )
 
-const (
-	cannotResume, notInFlight, cannotBeDeadLetter = 109, 301, 305 // server error codes
-
-	resumeTimeout     = 5 * time.Second
-	maxRetryDelaySecs = 300
-	reasonBytes       = 256
-)
-
-// Message is a delivered message. SequenceNumber and the fields after it apply to messages published to a topic.
-type Message struct {
-	ID             string
-	Body           []byte
-	Binary         bool
-	Key            string `json:"publisherkey"`
-	Attributes     map[string]string
-	Traceparent    string
-	Deliveries     int
-	ReceivedAtSecs int64  `json:"recdat"`
-	SequenceNumber uint64 `json:"sequence_number"`
-	Kind, Topic    string
-	AcceptedAtMs   int64 `json:"accepted_at"`
-	Replayed       bool
-	DeadDeliveries int    `json:"dead_deliveries"`
-	DeadReason     string `json:"dead_reason"`
-	DeadAtMs       int64  `json:"dead_at"`
+// A call is one call of the handler.
+type call struct {
+	deliveries   []*delivery
+	unsettled    int
+	ctx          context.Context
+	cancel       context.CancelCauseFunc
+	stopWatching func() bool // stops watching ctx for the timeout
+	hasReturned  bool
+	hasTimedOut  bool
 }
 
-// Handler processes a message. Returning nil acknowledges the message, and returning an error retries it later. The
-// handler's context is cancelled when Consume returns.
-type Handler func(context.Context, Message) error
-
-// ConsumeOptions configures Consume. Both fields default to 1.
-type ConsumeOptions struct{ Capacity, RetryDelaySecs int }
-
-type rejection struct{ error }
-
-// Reject returns an error that a handler can return to dead-letter its message.
-func Reject(reason string) error { return rejection{errors.New(reason)} }
-
-// A delivery is a message that is in flight until the server confirms its settlement, which is an ack or a nack.
-type delivery struct {
-	*frame
-	settlement map[string]any
-	redelivery *frame // a delivery of the same message that arrived after the settlement was sent
-}
-
-// isRetry reports whether f is the new attempt after a requested retry, as opposed to a replay after a resume. Both d
-// and f may be nil.
-func (d *delivery) isRetry(f *frame) bool {
-	return d != nil && f != nil && d.settlement["retry"] != nil && f.Deliveries > d.Deliveries
-}
-
+// A consumer runs an application's handler for the messages of one session. The session's lock protects its fields.
+//
+// A consumer has Concurrency slots. A call occupies one slot until the handler has returned and its messages are
+// settled. That also applies after the call was cancelled, because a goroutine cannot be interrupted. The capacity that
+// the consumer offers to the server covers only the unsettled messages and the free slots, so the consumer never holds
+// a message that it cannot start. A handler for single messages is a batch handler with size 1.
 type consumer struct {
-	*reconnector
-	retryDelay  float64
-	handler     Handler
-	stop, abort context.Context
-	inFlight    map[string]*delivery
-	slots       chan struct{} // one element per running handler, including the handlers of a lost session
-	handled     chan *delivery
-	unconfirmed []*delivery          // in the order in which their settlements were sent
-	toResend    map[string]*delivery // settlements from a lost connection, resent after the replay
-	hasReceived bool
+	config     *config
+	queue      target
+	handler    BatchHandler
+	options    BatchOptions
+	isBatch    bool
+	handlerCtx context.Context // the parent of each call's context
+	sessionCtx context.Context
+	timeoutErr *Error
+	session    *session
+	drained    chan struct{} // closed when the consumer has stopped and no longer waits for any handler
+	ended      chan struct{} // closed when err is final
+	err        error
+
+	calls      map[*call]struct{}
+	unsettled  int         // the sum over all calls
+	waiting    []*delivery // the deliveries of the next batch
+	batchTimer *time.Timer
+	graceTimer *time.Timer
+	isStopping bool
+	isDrained  bool
+	// isOverrun means that the server delivered a message although no slot was free. The server may not count a message
+	// that a handler still works on, for example one that was deleted during an outage. The capacity is 0 until a slot
+	// is free.
+	isOverrun bool
 }
 
-// Consume calls the handler for each message, with up to Capacity calls running concurrently. After Close is called or
-// ctx ends, it finishes the in-flight messages, logs out and returns nil.
-func (q *Queue) Consume(ctx context.Context, options ConsumeOptions, handler Handler) error {
-	if q.closing.Err() != nil || !q.consuming.TryRLock() {
-		return errorf(CodeClosed, "the queue is closed")
+func newConsumer(ctx context.Context, q *Queue, handler BatchHandler, options BatchOptions, isBatch bool) *consumer {
+	sessionCtx, stopSession := context.WithCancelCause(context.Background())
+	c := &consumer{
+		config: q.client.config, queue: q.target, handler: handler, options: options, isBatch: isBatch,
+		handlerCtx: context.WithoutCancel(ctx), sessionCtx: sessionCtx,
+		timeoutErr: errorf(CodeTimeout, "the handler timed out after %s", options.Timeout),
+		drained:    make(chan struct{}), ended: make(chan struct{}), calls: map[*call]struct{}{},
 	}
-	defer q.consuming.RUnlock()
-	stop, stopNow := context.WithCancel(q.closing)
-	abort, abortNow := context.WithCancel(q.closed)
-	defer abortNow()
-	go func() {
-		receive(abort, ctx.Done())
-		stopNow()
-		receive(abort, time.After(q.options.CloseTimeout))
-		abortNow()
-	}()
-	c := consumer{
-		reconnector: q.newReconnector(q.options.OutageTimeout), handler: handler, stop: stop, abort: abort, toResend: map[string]*delivery{},
-		retryDelay: float64(orDefault(options.RetryDelaySecs, 1)), inFlight: map[string]*delivery{},
-		slots: make(chan struct{}, orDefault(options.Capacity, 1)), handled: make(chan *delivery),
-	}
-	return c.run()
+	c.session = newSession(c.config, q.Name(), c, stopSession)
+	return c
 }
 
+// run returns when the session has ended.
 func (c *consumer) run() error {
-	login := c.queue.options.Subscriber.request("subscriber")
-	login["capacity"], login["replay"] = cap(c.slots), true
-	var refusedAt time.Time
-	for c.stop.Err() == nil || len(c.inFlight) > 0 {
-		ctx := c.abort // after a stop, reconnect only to settle in-flight messages
-		if len(c.inFlight) == 0 {
-			ctx = c.stop
-		} else if c.stop.Err() != nil {
-			login["capacity"] = 1
-		}
-		switch reply, err := c.connect(ctx, login); {
-		case err == nil:
-			c.hasReceived, login["sessionid"], refusedAt = login["sessionid"] != nil, reply.SessionID, time.Time{}
-			if err := c.serve(login["capacity"]); err != nil {
-				return err
-			}
-		case c.abort.Err() != nil:
-			return errorf(CodeTimeout, "stopped with unacknowledged messages, which may be redelivered")
-		case ctx.Err() != nil: // stopped with no messages in flight
-		case err.Code != cannotResume:
-			return err
-		// The server may not have noticed yet that the old connection is closed, so retry for a while. The server does
-		// not save a session that never received a message, so such a session is abandoned immediately.
-		case c.hasReceived && refusedAt.IsZero():
-			refusedAt = time.Now()
-		case time.Since(refusedAt) > resumeTimeout:
-			delete(login, "sessionid")
-			c.queue.options.Listener(Event{"session-lost", c.url, err})
-		}
-	}
-	return nil
+	defer close(c.ended)
+	c.err = c.config.maintain(c.sessionCtx, c.queue, c.session)
+	c.session.Lock()
+	defer c.session.Unlock()
+	c.isStopping = true
+	c.returnWaiting()
+	c.abandonCalls(c.err)
+	c.session.closeTimer.Stop()
+	return c.err
 }
 
-// serve processes frames until the connection ends. It returns an error if reconnecting would not help.
-func (c *consumer) serve(capacity any) error {
-	defer c.end()
-	for _, d := range c.unconfirmed {
-		c.toResend[d.ID] = d
-	}
-	if c.unconfirmed = nil; len(c.toResend) > 0 {
-		c.send(c.abort, toJSON(map[string]any{"capacity": capacity})) // its reply marks the end of the replay
-	}
-	for stop, isLoggedOut := c.stop.Done(), false; c.abort.Err() == nil; {
-		if stop == nil && !isLoggedOut && len(c.inFlight) == len(c.unconfirmed) {
-			c.send(c.abort, []byte(`{"logout":true}`))
-			isLoggedOut = true
-		}
-		select {
-		case <-stop:
-			// The protocol has no capacity 0. With capacity 1, no new message arrives until the last ack, and the
-			// logout follows that ack immediately.
-			c.send(c.abort, []byte(`{"capacity":1}`))
-			stop = nil
-		case d := <-c.handled:
-			c.sendSettlement(d)
-		case f := <-c.frames:
-			if f == nil || isBusy(f.Code) {
-				return nil
-			} else if f.Code != 0 && f.Code != notInFlight && f.Code != cannotBeDeadLetter {
-				return errorf(f.Code, "%s", f.Reason)
-			} else if f.Status != "" && (f.ID != "" || f.Code != 0) && len(c.unconfirmed) > 0 {
-				f = c.confirm(f.Code) // the replies to capacity and logout have no id
-			} else if f.Status != "" {
-				for id, d := range c.toResend {
-					delete(c.toResend, id)
-					c.sendSettlement(d)
-				}
-			}
-			if f != nil && f.Type != 0 && !isLoggedOut {
-				c.deliver(f)
-			}
-		case <-c.abort.Done():
-		}
-	}
-	return nil
-}
-
-func (c *consumer) deliver(f *frame) {
-	c.hasReceived, f.Deliveries = true, orDefault(f.Deliveries, 1)
-	if known := c.inFlight[f.ID]; known != nil && !c.toResend[f.ID].isRetry(f) {
-		known.redelivery = f
+// stop takes no more messages, waits for the handlers during the grace period, and then requeues what is left.
+func (c *consumer) stop() {
+	c.session.Lock()
+	defer c.session.Unlock()
+	if c.isStopping {
 		return
 	}
-	delete(c.toResend, f.ID)
-	c.inFlight[f.ID] = &delivery{frame: f, settlement: map[string]any{"id": f.ID, "ack": 1}}
-	go c.handle(c.inFlight[f.ID])
+	c.isStopping = true
+	c.returnWaiting()
+	c.graceTimer = c.session.after(c.config.GracePeriod, func() {
+		if !c.isDrained {
+			c.config.log().Warn("holdfast: the grace period has ended; requeuing unfinished messages",
+				"queue", c.queue.name, "count", c.unsettled)
+			c.abandonCalls(errorf(CodeClosed, "the grace period of %s has ended", c.config.GracePeriod))
+		}
+	})
+	c.closeIfDrained()
 }
 
-func (c *consumer) handle(d *delivery) {
-	if !put(c.abort, c.slots, struct{}{}) {
+func (c *consumer) closeIfDrained() {
+	if !c.isStopping || len(c.calls) > 0 || c.isDrained {
 		return
 	}
-	message := d.Message
-	message.Body, message.Traceparent = []byte(d.Body), d.Attributes["traceparent"]
-	if message.Binary = d.Type == 2; message.Binary {
-		message.Body, _ = base64.StdEncoding.DecodeString(d.Body) // the server has validated the encoding
+	c.isDrained = true
+	if c.graceTimer != nil {
+		c.graceTimer.Stop()
 	}
-	if err := c.handler(c.abort, message); err != nil {
-		line := strings.Join(strings.FieldsFunc(err.Error(), unicode.IsControl), " ")
-		if len(line) > reasonBytes {
-			line = line[:reasonBytes]
-		}
-		d.settlement["ack"], d.settlement["reason"] = 0, strings.ToValidUTF8(line, "")
-		if !errors.As(err, &rejection{}) {
-			d.settlement["retry"] = math.Max(c.retryDelay, math.Min(math.Ldexp(c.retryDelay, d.Deliveries-1), maxRetryDelaySecs))
-		}
-		c.queue.options.Listener(Event{"handler-failed", "", err})
-	}
-	<-c.slots
-	put(c.abort, c.handled, d)
+	close(c.drained)
+	c.session.close()
 }
 
-func (c *consumer) sendSettlement(d *delivery) {
-	d.redelivery, c.unconfirmed = nil, append(c.unconfirmed, d)
-	c.send(c.abort, toJSON(d.settlement))
+func (c *consumer) capacity() int {
+	if c.isStopping || c.isOverrun {
+		return 0
+	}
+	return c.unsettled + (c.options.Concurrency-len(c.calls))*c.options.MaxSize
 }
 
-// confirm handles the reply to the oldest settlement. A delivery that arrived while the settlement was pending is only
-// a replay, unless the server rejected the settlement or the delivery is the requested retry. In those two cases
-// confirm returns the delivery.
-func (c *consumer) confirm(code int) *frame {
-	d := c.unconfirmed[0]
-	c.unconfirmed, c.hasReply = c.unconfirmed[1:], true
-	if code == cannotBeDeadLetter {
-		d.settlement = map[string]any{"id": d.ID, "ack": 1}
-		c.sendSettlement(d)
-		return nil
+func (c *consumer) onDelivery(d *delivery) {
+	c.waiting = append(c.waiting, d)
+	c.isOverrun = len(c.calls) == c.options.Concurrency
+	switch {
+	case c.isStopping || c.isOverrun:
+		c.returnWaiting()
+	case len(c.waiting) == c.options.MaxSize:
+		c.startCall()
+	case c.batchTimer == nil:
+		var timer *time.Timer
+		timer = c.session.after(c.options.MaxWait, func() {
+			if c.batchTimer == timer {
+				c.startCall()
+			}
+		})
+		c.batchTimer = timer
 	}
-	delete(c.inFlight, d.ID)
-	if code == notInFlight || d.isRetry(d.redelivery) {
-		return d.redelivery
+}
+
+// onRevocation cancels a call when it loses its last unsettled message, so that the rest of a batch can still succeed.
+func (c *consumer) onRevocation(d *delivery, err *Error) {
+	if d.call == nil {
+		c.waiting = slices.DeleteFunc(c.waiting, func(other *delivery) bool { return other == d })
+		return
 	}
-	return nil
+	if d.call.unsettled == 1 {
+		d.call.cancel(err)
+	}
+	c.detach(d)
+}
+
+func (c *consumer) takeWaiting() (deliveries []*delivery) {
+	if c.batchTimer != nil {
+		c.batchTimer.Stop()
+	}
+	deliveries, c.waiting, c.batchTimer = c.waiting, nil, nil
+	return deliveries
+}
+
+func (c *consumer) returnWaiting() {
+	for _, d := range c.takeWaiting() {
+		c.session.settle(d, unseen)
+	}
+	c.session.update()
+}
+
+func (c *consumer) startCall() {
+	deliveries := c.takeWaiting()
+	if len(deliveries) == 0 {
+		return
+	}
+	call := &call{deliveries: deliveries, unsettled: len(deliveries), stopWatching: func() bool { return false }}
+	call.ctx, call.cancel = context.WithCancelCause(c.handlerCtx)
+	if c.options.Timeout > 0 {
+		ctx, cancel := context.WithTimeoutCause(call.ctx, c.options.Timeout, c.timeoutErr)
+		call.ctx = ctx
+		call.stopWatching = context.AfterFunc(ctx, func() {
+			defer cancel()
+			c.session.Lock()
+			defer c.session.Unlock()
+			c.checkTimeout(call)
+		})
+	}
+	for _, d := range deliveries {
+		d.call = call
+	}
+	c.calls[call] = struct{}{}
+	c.unsettled += len(deliveries)
+	c.session.update()
+	go c.runCall(call)
+}
+
+// runCall runs the handler without the lock, and then applies its result.
+func (c *consumer) runCall(call *call) {
+	messages := make([]*Message, len(call.deliveries))
+	for i := range call.deliveries {
+		d := call.deliveries[i]
+		messages[i] = newMessage(c.queue.name, d.frame, func(how settlement) bool {
+			c.session.Lock()
+			defer c.session.Unlock()
+			c.checkTimeout(call)
+			return c.settle(d, how)
+		})
+	}
+	ctx, endSpan := call.ctx, func(error) {}
+	if c.config.Tracer != nil {
+		ctx, endSpan = c.config.Tracer.StartProcess(ctx, messages, c.isBatch)
+	}
+	err := errors.New("the handler called runtime.Goexit")
+	defer func() {
+		if value := recover(); value != nil {
+			err = &panicError{value, debug.Stack()}
+		}
+		how := c.settlementFor(ctx, call, err)
+		endSpan(err)
+		c.session.Lock()
+		defer c.session.Unlock()
+		c.checkTimeout(call)
+		if err != nil || !c.options.ManualAck {
+			c.settleAll(call, how)
+		}
+		call.hasReturned = true
+		c.releaseIfFinished(call)
+	}()
+	err = c.handler(ctx, messages)
+}
+
+// settlementFor returns the settlement for a handler's result, and logs a failure.
+func (c *consumer) settlementFor(ctx context.Context, call *call, err error) settlement {
+	var nack *nackError
+	if err == nil {
+		return ack
+	} else if errors.As(err, &nack) {
+		return nack.settlement
+	}
+	// The cause of a cancellation has already been logged.
+	if call.ctx.Err() == nil || !(errors.Is(err, call.ctx.Err()) || errors.Is(err, context.Cause(call.ctx))) {
+		details := append(c.describe(call), "type", TypeName(err), "error", err)
+		if panicked, ok := err.(*panicError); ok {
+			details = append(details, "stack", string(panicked.stack))
+		}
+		c.config.log().ErrorContext(ctx, "holdfast: the handler failed", details...)
+	}
+	return retry(TypeName(err) + ": " + textOf(err))
+}
+
+// describe returns the log attributes that identify a call.
+func (c *consumer) describe(call *call) []any {
+	details := []any{"queue", c.queue.name, "id", call.deliveries[0].frame.ID}
+	if c.isBatch {
+		details = append(details, "batch_size", len(call.deliveries))
+	}
+	return details
+}
+
+// checkTimeout retries the messages of a call that has timed out. It also precedes each settlement by the application,
+// because a handler can notice its deadline before the library does.
+func (c *consumer) checkTimeout(call *call) {
+	if call.hasTimedOut || context.Cause(call.ctx) != error(c.timeoutErr) {
+		return
+	}
+	call.hasTimedOut = true
+	c.config.log().Error("holdfast: the handler timed out", append(c.describe(call), "timeout", c.options.Timeout)...)
+	c.settleAll(call, retry("Timeout: "+c.timeoutErr.Reason))
+}
+
+// abandonCalls cancels all calls, requeues their messages and stops waiting for them.
+func (c *consumer) abandonCalls(cause error) {
+	for call := range c.calls {
+		call.cancel(cause)
+		c.settleAll(call, requeue)
+	}
+	clear(c.calls)
+	c.closeIfDrained()
+}
+
+func (c *consumer) settleAll(call *call, how settlement) {
+	for _, d := range call.deliveries {
+		c.settle(d, how)
+	}
+}
+
+// settle returns false, and does nothing, if the delivery has already been settled or revoked.
+func (c *consumer) settle(d *delivery, how settlement) bool {
+	if d.call == nil {
+		return false
+	}
+	c.session.settle(d, how)
+	c.detach(d)
+	return true
+}
+
+func (c *consumer) detach(d *delivery) {
+	call := d.call
+	d.call = nil
+	call.unsettled--
+	c.unsettled--
+	c.session.update()
+	c.releaseIfFinished(call)
+}
+
+func (c *consumer) releaseIfFinished(call *call) {
+	if !call.hasReturned || call.unsettled > 0 {
+		return
+	}
+	call.stopWatching()
+	call.cancel(nil)
+	delete(c.calls, call)
+	c.isOverrun = false
+	c.session.update()
+	c.closeIfDrained()
 }

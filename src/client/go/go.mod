@@ -1,5 +1,5 @@
 module holdfast.example/holdfast
 
-go 1.19
+go 1.21
 
 require github.com/coder/websocket v1.8.13

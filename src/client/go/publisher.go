@@ -1,200 +1,173 @@
 package holdfast
 
 import (
+	"container/list"
 	"context"
 	"fmt"
-	"unicode/utf8"
+	"sync"
 )
 
-const (
-	minSizeLimit, maxSizeLimit = 1024, 1 << 20 // the minimum and maximum of max-ws-msg-len
-	maxInFlight                = 4096          // the number of publishes that the server remembers for each producer
-	codeOutcomeForgotten       = 219
-	// InMemory selects durability 0. The Durability field cannot use 0 for it, because zero selects the default.
-	InMemory = -1
-)
+// maxInFlight is the number of publishes that the server remembers for each producer.
+const maxInFlight = 4096
 
-// PublishOptions configures one message. A zero field selects the default.
-type PublishOptions struct {
-	Key         string            `json:"publisherkey,omitempty"`
-	Attributes  map[string]string `json:"attributes,omitempty"`
-	Traceparent string            `json:"-"`
-	DelaySecs   int               `json:"delay,omitempty"`
-	TTLSecs     int               `json:"ttl,omitempty"`
-	Durability  int               `json:"durability"` // InMemory, 1 or 2
-	Priority    int               `json:"priority,omitempty"`
-	DedupID     string            `json:"dedupid,omitempty"`
-	Kind        string            `json:"kind,omitempty"`
-	Topic       string            `json:"topic,omitempty"`
-	Binary      bool              `json:"-"` // send the body as binary even if it is valid UTF-8
-}
-
-// Result is the outcome of a publish.
-type Result struct {
-	ID  string
-	Err error
-}
-
+// A publish is a message without a result.
 type publish struct {
-	ctx                context.Context
-	text               []byte
-	seq                uint64
-	isDurable, wasSent bool
-	result             chan Result
+	text      []byte
+	isDurable bool
+	report    func(Result)
+
+	seq          uint64
+	wasSent      bool
+	element      *list.Element // the position in publisher.pending, which is nil once the publish has a result
+	stopWatching func() bool   // stops watching the caller's context
 }
 
-var errUncertain = errorf(CodeUncertain, "the message may or may not be stored: the server can no longer check a retry")
+// A publisher is the role that publishes to one queue or topic. It keeps every message until its reply arrives, and
+// resends the unconfirmed messages in order after each login. The producer id and the sequence numbers let the server
+// recognize a message that it has already stored.
+type publisher struct {
+	client *Client
+	target target
+	slots  chan struct{} // a semaphore with one element for each pending publish
 
-// Publish sends a message and returns its id when the cluster has confirmed it. If ctx ends first, the message may or
-// may not be stored.
-func (q *Queue) Publish(ctx context.Context, body []byte, options PublishOptions) (string, error) {
-	result := <-q.Submit(ctx, body, options)
-	return result.ID, result.Err
+	sync.Mutex
+	pending    list.List
+	nextUnsent *list.Element // The earlier elements of pending have been sent on the current connection.
+	conn       *connection   // set while the publisher is logged in
+	isRunning  bool          // true from the first publish until a permanent error
+	producerID string
+	lastSeq    uint64
+	repliedSeq uint64 // No publish up to this sequence number is sent again.
 }
 
-// Submit starts a publish and returns a channel for its result. It blocks only while MaxPending messages are
-// unconfirmed.
-func (q *Queue) Submit(ctx context.Context, body []byte, options PublishOptions) <-chan Result {
-	result, isDurable := make(chan Result, 1), options.Durability != InMemory
-	p := &publish{ctx: ctx, text: encode(body, options), isDurable: isDurable, result: make(chan Result, 1)}
-	if len(p.text) > maxSizeLimit {
-		result <- Result{Err: errorf(CodeTooLarge, "the message is longer than 1 MiB")}
-	} else if err := q.offer(ctx, q.pendingSlots, p); err != nil {
-		result <- Result{Err: err}
-	} else {
-		_ = q.offer(ctx, q.publishes, p) // the select below reports any failure
-		go func() {
-			select {
-			case outcome := <-p.result:
-				result <- outcome
-			case <-ctx.Done():
-				result <- Result{Err: errorf(CodeTimeout, "publish: %w", ctx.Err())}
-			case <-q.closed.Done():
-				result <- Result{Err: errorf(CodeClosed, "closed before the message was confirmed")}
-			}
-			<-q.pendingSlots
-		}()
+func newPublisher(client *Client, to target) *publisher {
+	return &publisher{client: client, target: to, slots: make(chan struct{}, client.config.MaxPending)}
+}
+
+// add waits for a free slot, and then queues the message. The message's report function is called exactly once.
+func (p *publisher) add(ctx context.Context, message *publish) {
+	cancelled := func() Result {
+		return Result{Err: errorf(CodeTimeout, "the publish was cancelled: %w", context.Cause(ctx))}
 	}
-	return result
-}
-
-// offer sends p on the channel. It returns an error if ctx ends or the queue is closed first.
-func (q *Queue) offer(ctx context.Context, channel chan *publish, p *publish) error {
+	if ctx.Err() != nil {
+		message.report(cancelled())
+		return
+	}
 	select {
-	case channel <- p:
-		return nil
+	case p.slots <- struct{}{}:
 	case <-ctx.Done():
-		return errorf(CodeTimeout, "publish: %w", ctx.Err())
-	case <-q.closed.Done():
-		return errorf(CodeClosed, "the queue is closed")
+		message.report(cancelled())
+		return
+	case <-p.client.closed.Done():
+		message.report(Result{Err: ErrClosed})
+		return
+	}
+	p.Lock()
+	defer p.Unlock()
+	p.lastSeq++
+	if message.seq = p.lastSeq; message.isDurable {
+		object := message.text[:len(message.text)-len("}")]
+		message.text = fmt.Appendf(object, `,"producerseq":%d,"producerack":%d}`, message.seq, p.repliedSeq)
+	}
+	message.element = p.pending.PushBack(message)
+	p.nextUnsent = orDefault(p.nextUnsent, message.element)
+	message.stopWatching = context.AfterFunc(ctx, func() {
+		p.Lock()
+		defer p.Unlock()
+		p.finish(message, cancelled())
+	})
+	if !p.isRunning {
+		p.isRunning = true
+		p.client.connections.Add(1)
+		go p.run()
+	}
+	p.send()
+}
+
+func (p *publisher) run() {
+	defer p.client.connections.Done()
+	err := p.client.config.maintain(p.client.closed, p.target, p)
+	p.Lock()
+	defer p.Unlock()
+	p.isRunning = false // The next publish reconnects.
+	for _, message := range p.messages() {
+		p.finish(message, Result{Err: err})
 	}
 }
 
-func encode(body []byte, options PublishOptions) []byte {
-	request := struct {
-		PublishOptions
-		Body any `json:"body"`
-		Type int `json:"type"`
-	}{options, string(body), 1}
-	if options.Binary || !utf8.Valid(body) {
-		request.Body, request.Type = append([]byte{}, body...), 2
-	}
-	if options.Traceparent != "" {
-		request.Attributes = map[string]string{}
-		for name, value := range options.Attributes {
-			request.Attributes[name] = value
-		}
-		request.Attributes["traceparent"] = options.Traceparent
-	}
-	request.Durability = orDefault(options.Durability, 1)
-	if options.Durability == InMemory {
-		request.Durability = 0
-	}
-	return toJSON(request)
+func (p *publisher) login() fields {
+	return fields{"role": "publisher", "queuetype": "distribute", "extended": true, "producerid": p.producerID}
 }
 
-// runPublisher stores every publish until its reply arrives, and resends unconfirmed publishes after each login.
-func (q *Queue) runPublisher() {
-	login := q.options.Publisher.request("publisher")
-	login["producerid"] = ""
-	for first := receive(q.closed, q.publishes); first != nil; first = receive(q.closed, q.publishes) {
-		l, pending := q.newReconnector(q.options.OutageTimeout), []*publish{q.number(first)}
-		reply, err := l.connect(q.closed, login)
-		for ; err == nil; reply, err = l.connect(q.closed, login) {
-			// A new producer cannot recognize the retry of a publish that was sent to the previous one.
-			isNew := reply.ProducerID != login["producerid"]
-			login["producerid"] = reply.ProducerID
-			pending = fail(pending, errUncertain, func(p *publish) bool { return isNew && p.wasSent && p.isDurable })
-			pending = q.publishOn(l.connection, pending)
-		}
-		for len(q.publishes) > 0 {
-			pending = append(pending, <-q.publishes)
-		}
-		if q.closed.Err() == nil {
-			fail(pending, err, func(*publish) bool { return true })
-		}
-	}
-}
-
-// publishOn sends publishes on c until the connection ends, and returns those that are still unconfirmed.
-func (q *Queue) publishOn(c *connection, unsent []*publish) (sent []*publish) {
-	defer c.end()
-	for maxAccepted := minSizeLimit; q.closed.Err() == nil; {
-		// The server closes the connection on an oversize message without identifying the message. A message that is
-		// larger than every message accepted so far is therefore a size probe: nothing is sent after it until its reply
-		// arrives.
-		isProbing := len(sent) > 0 && len(sent[len(sent)-1].text) > maxAccepted
-		if len(unsent) > 0 && !isProbing && len(sent) < maxInFlight {
-			if unsent[0].ctx.Err() == nil {
-				unsent[0].wasSent = true
-				c.send(q.closed, unsent[0].text)
-				sent = append(sent, unsent[0])
+func (p *publisher) loggedIn(conn *connection, reply *frame) {
+	if reply.ProducerID != p.producerID {
+		// A new producer cannot recognize the retry of a message that was sent to the previous one.
+		for _, message := range p.messages() {
+			if message.wasSent && message.isDurable {
+				p.finish(message, Result{Err: ErrUncertain})
 			}
-			unsent = unsent[1:]
-			continue
-		}
-		select {
-		case p := <-q.publishes:
-			unsent = append(unsent, q.number(p))
-		case reply := <-c.frames:
-			if reply == nil && c.err.Code == CodeTooLarge && isProbing {
-				return fail(append(sent, unsent...), c.err, func(p *publish) bool { return len(p.text) >= len(sent[len(sent)-1].text) })
-			} else if reply == nil || len(sent) == 0 {
-				return append(sent, unsent...)
-			} else if reply.Code == codeOutcomeForgotten {
-				sent[0].result <- Result{Err: errUncertain}
-			} else if reply.Code != 0 {
-				sent[0].result <- Result{Err: errorf(reply.Code, "%s", reply.Reason)}
-			} else {
-				sent[0].result <- Result{ID: reply.ID}
-			}
-			if len(sent[0].text) > maxAccepted {
-				maxAccepted = len(sent[0].text)
-			}
-			q.repliedSeq, sent, c.hasReply = sent[0].seq, sent[1:], true
-		case <-q.closed.Done():
 		}
 	}
-	return nil
+	p.producerID, p.conn = reply.ProducerID, conn
+	p.send()
 }
 
-// number gives p the next sequence number, by which the server recognizes a retry, and returns p.
-func (q *Queue) number(p *publish) *publish {
-	q.lastSeq++
-	if p.seq = q.lastSeq; p.isDurable {
-		p.text = fmt.Appendf(p.text[:len(p.text)-len("}\n")], `,"producerseq":%d,"producerack":%d}`, p.seq, q.repliedSeq)
-	}
-	return p
-}
-
-// fail reports err for the publishes that match, and returns the others.
-func fail(pending []*publish, err *Error, matches func(*publish) bool) (others []*publish) {
-	for _, p := range pending {
-		if matches(p) {
-			p.result <- Result{Err: err}
-		} else {
-			others = append(others, p)
+func (p *publisher) lost(err *Error) {
+	if err.Code == CodeTooLarge {
+		// The server closed the connection because of an oversized frame, so the longest frame is certainly too large.
+		var longest *publish
+		for _, message := range p.messages() {
+			if message.wasSent && (longest == nil || len(message.text) > len(longest.text)) {
+				longest = message
+			}
+		}
+		if longest != nil {
+			p.finish(longest, Result{Err: err})
 		}
 	}
-	return others
+	p.conn, p.nextUnsent = nil, p.pending.Front()
+}
+
+func (p *publisher) send() {
+	for p.conn != nil && p.nextUnsent != nil && len(p.conn.onReplies) < maxInFlight {
+		message := p.nextUnsent.Value.(*publish)
+		message.wasSent, p.nextUnsent = true, p.nextUnsent.Next()
+		p.conn.request(message.text, func(reply *frame) { p.onReply(message, reply) })
+	}
+}
+
+func (p *publisher) onReply(message *publish, reply *frame) {
+	p.repliedSeq = message.seq
+	switch reply.Code {
+	case 0:
+		p.finish(message, Result{ID: reply.ID})
+	case codeOutcomeForgotten:
+		p.finish(message, Result{Err: ErrUncertain})
+	default:
+		p.finish(message, Result{Err: reply.err()})
+	}
+	p.send()
+}
+
+// finish reports the result and frees the slot, unless the message already has a result.
+func (p *publisher) finish(message *publish, result Result) {
+	if message.element == nil {
+		return
+	}
+	if p.nextUnsent == message.element {
+		p.nextUnsent = p.nextUnsent.Next()
+	}
+	p.pending.Remove(message.element)
+	message.element = nil
+	message.stopWatching()
+	<-p.slots
+	message.report(result)
+}
+
+// messages returns a copy of the pending list, so that the caller can finish messages while it iterates.
+func (p *publisher) messages() (all []*publish) {
+	for element := p.pending.Front(); element != nil; element = element.Next() {
+		all = append(all, element.Value.(*publish))
+	}
+	return all
 }

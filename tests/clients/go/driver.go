@@ -6,6 +6,8 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"log/slog"
+	"math"
 	"os"
 	"os/signal"
 	"strconv"
@@ -18,6 +20,11 @@ import (
 )
 
 type fields map[string]any
+
+// DriverError is the error of a handler that fails.
+type DriverError string
+
+func (e DriverError) Error() string { return string(e) }
 
 var args = map[string]string{}
 
@@ -37,30 +44,95 @@ func emit(event string, line fields, err error) {
 	json.NewEncoder(os.Stdout).Encode(line)
 }
 
-func publish(queue *holdfast.Queue) error {
+// A logWriter prints each line of a slog.TextHandler as an event.
+type logWriter struct{}
+
+func (logWriter) Write(line []byte) (int, error) {
+	levels := map[string]string{"level=INFO": "info", "level=WARN": "warning", "level=ERROR": "error"}
+	emit("log", fields{"level": levels[strings.Fields(string(line))[1]], "text": string(line)}, nil)
+	return len(line), nil
+}
+
+func declare(ctx context.Context, client *holdfast.Client) (err error) {
+	settings := holdfast.Settings{}
+	if name, value, ok := strings.Cut(args["settings"], ":"); ok {
+		settings[name], _ = strconv.Atoi(value)
+	}
+	switch args["what"] {
+	case "topic":
+		_, err = client.DeclareTopic(ctx, args["queue"], settings)
+	case "subscription":
+		options := holdfast.SubscriptionOptions{Topic: args["topic"], Settings: settings}
+		_, err = client.DeclareSubscription(ctx, args["queue"], options)
+	default:
+		_, err = client.DeclareQueue(ctx, args["queue"], settings)
+	}
+	if err == nil {
+		emit("declared", fields{}, nil)
+	}
+	return err
+}
+
+func readMessages() (messages []holdfast.Outgoing) {
 	options := holdfast.PublishOptions{
-		Key: args["key"], Traceparent: args["traceparent"], DedupID: args["dedupid"],
-		DelaySecs: number("delay"), TTLSecs: number("ttl"), Durability: number("durability"), Priority: number("priority"),
-		Kind: args["kind"], Topic: args["topic"], Binary: args["hex"] != "",
+		Key: args["key"], DedupID: args["dedupid"], Attributes: map[string]string{},
+		Delay: seconds("delay"), TTL: seconds("ttl"), Priority: number("priority"),
+		Durability: holdfast.Durability(number("durability")),
+		Kind:       args["kind"], Subject: args["topic"], Binary: args["hex"] != "",
 	}
 	if name, value, ok := strings.Cut(args["attribute"], ":"); ok {
-		options.Attributes = map[string]string{name: value}
+		options.Attributes[name] = value
+	}
+	if args["traceparent"] != "" {
+		options.Attributes["traceparent"] = args["traceparent"]
 	}
 	if args["durability"] == "0" {
 		options.Durability = holdfast.InMemory
 	}
 	text, err := os.ReadFile(args["bodies"])
 	if err != nil {
-		return err
+		panic(err)
+	}
+	for _, line := range strings.Split(strings.TrimSuffix(string(text), "\n"), "\n") {
+		message := holdfast.Outgoing{Body: []byte(line), Options: options}
+		if options.Binary {
+			message.Body, _ = hex.DecodeString(line)
+		} else if args["json"] != "" {
+			message, _ = holdfast.JSON(json.RawMessage(line), options)
+		}
+		messages = append(messages, message)
+	}
+	return messages
+}
+
+func report(n int, result holdfast.Result) {
+	if result.Err != nil {
+		emit("failed", fields{"n": n}, result.Err)
+	} else {
+		emit("published", fields{"n": n, "id": result.ID}, nil)
+	}
+}
+
+func publish(ctx context.Context, client *holdfast.Client) error {
+	var targets []holdfast.Destination
+	for _, name := range strings.Split(args["queue"], ",") {
+		if args["what"] == "topic" {
+			targets = append(targets, client.Topic(name).Destination)
+		} else {
+			targets = append(targets, client.Queue(name).Destination)
+		}
+	}
+	if args["many"] != "" {
+		results, _ := targets[0].PublishMany(ctx, readMessages())
+		for n, result := range results {
+			report(n, result)
+		}
+		return nil
 	}
 	var results sync.WaitGroup
-	for n, line := range strings.Split(strings.TrimSuffix(string(text), "\n"), "\n") {
-		body := []byte(line)
-		if options.Binary {
-			body, _ = hex.DecodeString(line)
-		}
-		ctx, cancel := context.WithCancel(context.Background())
-		pending := queue.Submit(ctx, body, options)
+	for n, message := range readMessages() {
+		ctx, cancel := context.WithCancel(ctx)
+		pending := targets[n%len(targets)].PublishAsync(ctx, message.Body, message.Options)
 		emit("accepted", fields{"n": n}, nil)
 		if args["timeout"] != "" {
 			time.AfterFunc(seconds("timeout"), cancel)
@@ -69,39 +141,121 @@ func publish(queue *holdfast.Queue) error {
 		go func(n int) {
 			defer results.Done()
 			defer cancel()
-			if result := <-pending; result.Err != nil {
-				emit("failed", fields{"n": n}, result.Err)
-			} else {
-				emit("published", fields{"n": n, "id": result.ID}, nil)
-			}
+			report(n, <-pending)
 		}(n)
 	}
 	results.Wait()
 	return nil
 }
 
-func handle(_ context.Context, m holdfast.Message) error {
-	text := string(m.Body)
+func printMessage(m *holdfast.Message) {
 	line := fields{
-		"id": m.ID, "body": text, "deliveries": m.Deliveries, "receivedAt": m.ReceivedAtSecs,
-		"key": m.Key, "attributes": m.Attributes, "traceparent": m.Traceparent,
-		"kind": m.Kind, "topic": m.Topic, "sequenceNumber": m.SequenceNumber, "acceptedAt": m.AcceptedAtMs,
+		"queue": m.Queue, "id": m.ID, "body": string(m.Body), "deliveries": m.Deliveries, "receivedAt": m.ReceivedAt.Unix(),
+		"key": m.Key, "attributes": m.Attributes, "traceparent": m.Attributes["traceparent"],
+		"kind": m.Kind, "topic": m.Subject, "sequenceNumber": m.SequenceNumber,
+	}
+	if !m.AcceptedAt.IsZero() {
+		line["acceptedAt"] = m.AcceptedAt.UnixMilli()
 	}
 	if m.Binary {
 		line["body"], line["hex"] = nil, hex.EncodeToString(m.Body)
 	}
+	if value := any(nil); m.Attributes["content-type"] == "application/json" && m.JSON(&value) == nil {
+		line["json"] = value
+	}
 	emit("message", line, nil)
-	switch {
-	case strings.HasPrefix(text, "wait"):
-		for _, err := os.Stat(args["gate"]); err != nil; _, err = os.Stat(args["gate"]) {
-			time.Sleep(20 * time.Millisecond)
+}
+
+// actionFor returns the word of README.md that applies to this delivery, if there is one.
+func actionFor(m *holdfast.Message) string {
+	for word, lastDelivery := range map[string]int{"wait": math.MaxInt, "reject": math.MaxInt, "fail": 2, "block": 1, "later": 1} {
+		if strings.HasPrefix(string(m.Body), word) && m.Deliveries <= lastDelivery {
+			return word
 		}
-	case strings.HasPrefix(text, "fail") && m.Deliveries < 3:
-		return errors.New(text)
-	case strings.HasPrefix(text, "reject"):
-		return holdfast.Reject(text)
+	}
+	return ""
+}
+
+func waitForGate() {
+	for _, err := os.Stat(args["gate"]); err != nil; _, err = os.Stat(args["gate"]) {
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+// blocked is read-locked by each handler that waits for its cancellation, so that it can print that before the exit.
+var blocked sync.RWMutex
+
+func handle(ctx context.Context, m *holdfast.Message) error {
+	printMessage(m)
+	switch actionFor(m) {
+	case "wait":
+		waitForGate()
+	case "block":
+		blocked.RLock()
+		defer blocked.RUnlock()
+		<-ctx.Done()
+		emit("cancelled", fields{}, nil)
+	case "fail":
+		return DriverError(m.Body)
+	case "later":
+		return holdfast.RetryAfter(2*time.Second, nil)
+	case "reject":
+		return holdfast.Reject(errors.New(string(m.Body)))
 	}
 	return nil
+}
+
+// nack applies the words later and reject through the message's methods. It returns false for other messages.
+func nack(m *holdfast.Message) bool {
+	switch actionFor(m) {
+	case "later":
+		return m.RetryAfter(2*time.Second, "") == nil
+	case "reject":
+		return m.Reject(string(m.Body)) == nil
+	}
+	return false
+}
+
+func handleManually(_ context.Context, m *holdfast.Message) error {
+	printMessage(m)
+	go func() {
+		if waitForGate(); !nack(m) {
+			m.Ack()
+		}
+	}()
+	return nil
+}
+
+func handleBatch(_ context.Context, messages []*holdfast.Message) (err error) {
+	emit("batch", fields{"size": len(messages)}, nil)
+	for _, m := range messages {
+		if printMessage(m); !nack(m) && actionFor(m) == "fail" {
+			err = DriverError(m.Body)
+		}
+	}
+	return err
+}
+
+func consumeOne(ctx context.Context, queue *holdfast.Queue) error {
+	options := holdfast.ConsumeOptions{Concurrency: number("concurrency"), Timeout: seconds("timeout"), ManualAck: args["manual"] != ""}
+	if args["batch"] != "" {
+		batch := holdfast.BatchOptions{ConsumeOptions: options, MaxSize: number("batch"), MaxWait: seconds("batch-wait")}
+		return queue.ConsumeBatch(ctx, handleBatch, batch)
+	} else if options.ManualAck {
+		return queue.Consume(ctx, handleManually, options)
+	}
+	return queue.Consume(ctx, handle, options)
+}
+
+func consume(ctx context.Context, client *holdfast.Client) (err error) {
+	names, results := strings.Split(args["queue"], ","), make(chan error)
+	for _, name := range names {
+		go func(name string) { results <- consumeOne(ctx, client.Queue(name)) }(name)
+	}
+	for range names {
+		err = errors.Join(err, <-results)
+	}
+	return err
 }
 
 func main() {
@@ -109,14 +263,20 @@ func main() {
 		name, value, _ := strings.Cut(pair, "=")
 		args[name] = value
 	}
+	if args["default-log"] == "" {
+		slog.SetDefault(slog.New(slog.NewTextHandler(logWriter{}, nil)))
+	}
 	ctx := context.Background()
-	terminated, _ := signal.NotifyContext(ctx, syscall.SIGTERM)
-	queue, err := holdfast.Connect(ctx, args["urls"], holdfast.Options{
-		Login:          args["login"],
+	terminated, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
+	defer stop()
+	client, err := holdfast.Connect(ctx, holdfast.Options{
+		URLs:           strings.Split(args["urls"], ","),
+		AccessKey:      args["access-key"],
 		CA:             args["ca"],
-		Listener:       func(event holdfast.Event) { emit(event.Type, fields{}, event.Err) },
+		Listener:       func(event holdfast.Event) { emit(string(event.Type), fields{}, event.Err) },
 		ConnectTimeout: seconds("connect-timeout"),
 		OutageTimeout:  seconds("outage-timeout"),
+		GracePeriod:    seconds("grace"),
 		CloseTimeout:   seconds("close-timeout"),
 		MaxPending:     number("max-pending"),
 	})
@@ -127,19 +287,12 @@ func main() {
 	if args["cancel"] != "" {
 		ctx = terminated
 	} else {
-		go func() {
-			<-terminated.Done()
-			queue.Close()
-		}()
+		context.AfterFunc(terminated, func() { client.Close() })
 	}
-	if os.Args[1] == "publish" {
-		err = publish(queue)
-	} else {
-		options := holdfast.ConsumeOptions{Capacity: number("capacity"), RetryDelaySecs: number("retry-delay")}
-		err = queue.Consume(ctx, options, handle)
-	}
-	if err != nil {
+	jobs := map[string]func(context.Context, *holdfast.Client) error{"declare": declare, "publish": publish, "consume": consume}
+	if err := jobs[os.Args[1]](ctx, client); err != nil {
 		emit("error", fields{}, err)
 	}
-	emit("closed", fields{}, queue.Close())
+	emit("closed", fields{}, client.Close())
+	blocked.Lock()
 }

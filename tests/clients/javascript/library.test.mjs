@@ -1,30 +1,11 @@
-// Tests the examples and the features that only the JavaScript library has. ../run.mjs runs this file in
-// build/clients/javascript, with a cluster in the environment. The short form lacks the SQLite and OpenTelemetry packages.
+// Tests the examples and the features that only the JavaScript library has. ../compile copies this file and
+// examples.mjs to build/clients/javascript. The short form lacks the SQLite and OpenTelemetry packages.
 import assert from "node:assert/strict";
-import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { copyFileSync, rmSync } from "node:fs";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Code, Retry, connect } from "holdfast";
-
-const { HOLDFAST_TEST_CTL, HOLDFAST_TEST_SOCKET, HOLDFAST_TEST_SHORT } = process.env;
-const long = { skip: Boolean(HOLDFAST_TEST_SHORT) };
-const ctl = (...args) => JSON.parse(execFileSync(HOLDFAST_TEST_CTL, ["--json", "--socket", HOLDFAST_TEST_SOCKET, ...args]));
-
-async function until(condition) {
-  for (const end = Date.now() + 90000; !condition(); await sleep(100)) assert.ok(Date.now() < end, `timed out: ${condition}`);
-}
-
-/** Starts a program. The result collects its output, and has its exit code once it has ended. */
-function start(t, args, env) {
-  const child = spawn(process.execPath, args, { env: { ...process.env, ...env } });
-  const program = { child, output: "" };
-  for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (program.output += data));
-  program.exit = once(child, "close").then(([code]) => code);
-  t.after(() => child.kill("SIGKILL"));
-  return program;
-}
+import { ctl, long, testExamples, until } from "./examples.mjs";
 
 async function open(t, options) {
   const client = await connect({ connectTimeout: 80, logger: { info() {}, warn() {}, error() {} }, ...options });
@@ -32,52 +13,13 @@ async function open(t, options) {
   return client;
 }
 
-test("the README's program greets and stops at SIGINT", async (t) => {
-  const program = start(t, ["example.mjs"]);
-  await until(() => program.output.includes("hello Ada"));
-  program.child.kill("SIGINT");
-  assert.equal(await program.exit, 0);
-});
-
-test("the worker retries and rejects the web server's jobs, and finishes its job at SIGTERM", long, async (t) => {
-  const env = { QUEUE: "js-emails", PORT: "0" };
-  const web = start(t, ["examples/web.js"], env);
-  const worker = start(t, ["examples/worker.js"], env);
-  await until(() => /port \d+\n/.test(web.output));
-  const url = `http://127.0.0.1:${web.output.match(/port (\d+)/)[1]}/emails`;
-  const post = async (to, headers) => {
-    const response = await fetch(url, { method: "POST", body: JSON.stringify({ to }), headers });
-    return { status: response.status, ...(await response.json()) };
-  };
-  assert.equal((await post(7)).status, 400);
-  const first = await post("ada@example.org", { "idempotency-key": "a" });
-  assert.equal(first.status, 202);
-  assert.deepEqual(await post("ada@example.org", { "idempotency-key": "a" }), first);
-  for (const to of ["busy@example.org", "flaky@example.org", "nobody"]) await post(to);
-  await until(() => ["ada", "busy", "flaky"].every((name) => worker.output.includes(`sent to ${name}@`)));
-  assert.match(worker.output, /Error: the mail service closed the connection\n\s+at sendEmail/);
-
-  await post("last@example.org");
-  await until(() => worker.output.includes("sending to last@"));
-  for (const { child } of [web, worker]) child.kill("SIGTERM");
-  assert.deepEqual([await web.exit, await worker.exit], [0, 0]);
-  assert.match(worker.output, /sent to last@example.org\nstopped\n$/);
-  const { messages, dead_letter } = ctl("queue", "show", env.QUEUE);
-  assert.deepEqual({ messages, dead_letter }, { messages: 1, dead_letter: 1 });
-});
-
-test("the outbox publishes each committed job once, also if the relay repeats its work", long, () => {
-  const env = { ...process.env, QUEUE: "js-outbox", DATABASE: "outbox.db" };
-  const run = (...args) => spawnSync(process.execPath, ["examples/outbox.js", ...args], { env, encoding: "utf8" });
-  rmSync("outbox.db", { force: true });
-  const statuses = ["a@example.org", "b@example.org", "a@example.org"].map((email) => run("register", email).status);
-  assert.deepEqual(statuses, [0, 0, 1]);
-  copyFileSync("outbox.db", "before.db");
-  assert.equal(run("relay").stdout, "published 2 jobs\n");
-  assert.equal(run("relay").stdout, "");
-  copyFileSync("before.db", "outbox.db"); // This is the state after a crash between publishing and deleting.
-  assert.equal(run("relay").stdout, "published 2 jobs\n");
-  assert.equal(ctl("queue", "show", env.QUEUE).messages, 2);
+const node = (variables, file) => ["env", ...variables, process.execPath, file];
+testExamples("js", {
+  readme: node([], "example.mjs"),
+  web: (queue) => node([`QUEUE=${queue}`, "PORT=0"], "examples/web.js"),
+  worker: (queue) => node([`QUEUE=${queue}`], "examples/worker.js"),
+  outbox: (queue, database) => node([`QUEUE=${queue}`, `DATABASE=${database}`], "examples/outbox.js"),
+  loggedFailure: /Error: the mail service closed the connection\n\s+at sendEmail/,
 });
 
 test("mistakes in arguments are reported as INVALID", async (t) => {

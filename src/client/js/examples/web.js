@@ -37,7 +37,7 @@ const server = createServer(async (request, response) => {
   response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
 });
 server.listen(Number(process.env.PORT ?? 8080), "127.0.0.1", () => {
-  console.log(`listening on port ${Object(server.address()).port}`);
+  console.log(`listening on 127.0.0.1:${Object(server.address()).port}`);
 });
 
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => server.close(() => client.close()));

@@ -1,0 +1,142 @@
+// Package holdfast is the client library for the Holdfast message queue. It reconnects after a failure, retries
+// publishes without creating duplicates, and retries failed handlers.
+//
+// One [Client] serves any number of queues and topics:
+//
+//	client, err := holdfast.Connect(ctx, holdfast.Options{}) // uses HOLDFAST_URL, HOLDFAST_ACCESS_KEY and HOLDFAST_CA
+//	defer client.Close()
+//	jobs, err := client.DeclareQueue(ctx, "jobs", nil)
+//	id, err := jobs.PublishJSON(ctx, job, holdfast.PublishOptions{})
+//	err = jobs.Consume(ctx, handle, holdfast.ConsumeOptions{Concurrency: 8})
+//
+// All types are safe for concurrent use. Every error of the library is an [*Error].
+package holdfast
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// A Client is an application's access to a cluster. It opens one connection for each destination at the first publish,
+// and one for each consumer.
+type Client struct {
+	config      *config
+	closed      context.Context // ends when Close no longer waits for publishes
+	setClosed   context.CancelCauseFunc
+	publishing  sync.WaitGroup // counts the publishes that have no result yet
+	connections sync.WaitGroup // counts the goroutines that maintain the publishers' connections
+	closeOnce   sync.Once
+	closeErr    error
+
+	mu               sync.Mutex
+	publishers       map[string]*publisher
+	consumers        map[*consumer]struct{}
+	isClosing        bool
+	refusesPublishes bool
+}
+
+// A Queue is a handle for a queue or a subscription.
+type Queue struct{ Destination }
+
+// A Topic is a handle for a topic, which copies each message to its subscriptions.
+type Topic struct{ Destination }
+
+// Connect returns a client after one of the nodes has accepted the access key. ctx applies only to this call.
+func Connect(ctx context.Context, options Options) (*Client, error) {
+	config, err := newConfig(options)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := config.runCommand(ctx, nil); err != nil {
+		return nil, err
+	}
+	c := &Client{config: config, publishers: map[string]*publisher{}, consumers: map[*consumer]struct{}{}}
+	c.closed, c.setClosed = context.WithCancelCause(context.Background())
+	return c, nil
+}
+
+// Queue returns a handle for an existing queue or subscription, without any network traffic.
+func (c *Client) Queue(name string) *Queue { return &Queue{Destination{c, target{"queue", name}}} }
+
+// Topic returns a handle for an existing topic, without any network traffic.
+func (c *Client) Topic(name string) *Topic { return &Topic{Destination{c, target{"topic", name}}} }
+
+// Close stops all consumers as a cancellation of their contexts does, waits for pending publishes, and closes the
+// connections. Handlers may still publish while they finish. Close returns [ErrTimeout] if something is unconfirmed
+// after [Options.CloseTimeout]. A handler must not wait for Close.
+func (c *Client) Close() error {
+	c.closeOnce.Do(func() {
+		consumers := c.stopConsumers()
+		for _, consumer := range consumers {
+			<-consumer.drained
+		}
+		c.closeErr = c.closePublishers()
+		for _, consumer := range consumers {
+			if <-consumer.ended; c.closeErr == nil {
+				c.closeErr = consumer.err
+			}
+		}
+	})
+	return c.closeErr
+}
+
+func (c *Client) stopConsumers() (stopped []*consumer) {
+	c.mu.Lock()
+	c.isClosing = true
+	for consumer := range c.consumers {
+		stopped = append(stopped, consumer)
+	}
+	c.mu.Unlock()
+	for _, consumer := range stopped {
+		consumer.stop()
+	}
+	return stopped
+}
+
+func (c *Client) closePublishers() error {
+	c.mu.Lock()
+	c.refusesPublishes = true
+	c.mu.Unlock()
+	unconfirmed := errorf(CodeClosed, "the client was closed before the message was confirmed")
+	deadline := time.AfterFunc(c.config.CloseTimeout, func() { c.setClosed(unconfirmed) })
+	c.publishing.Wait()
+	isInTime := deadline.Stop()
+	c.setClosed(unconfirmed)
+	c.connections.Wait()
+	if !isInTime {
+		return errorf(CodeTimeout, "close timed out before all publishes were confirmed")
+	}
+	return nil
+}
+
+// beginPublish returns the target's publisher, and counts the publish in c.publishing.
+func (c *Client) beginPublish(to target) (*publisher, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.refusesPublishes {
+		return nil, ErrClosed
+	}
+	if c.publishers[to.name] == nil {
+		c.publishers[to.name] = newPublisher(c, to)
+	}
+	c.publishing.Add(1)
+	return c.publishers[to.name], nil
+}
+
+// addConsumer registers a consumer, so that Close stops it.
+func (c *Client) addConsumer(consumer *consumer) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isClosing {
+		return ErrClosed
+	}
+	c.consumers[consumer] = struct{}{}
+	return nil
+}
+
+func (c *Client) removeConsumer(consumer *consumer) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.consumers, consumer)
+}

@@ -1,0 +1,124 @@
+package holdfast
+
+import (
+	"context"
+	"strings"
+	"sync"
+)
+
+// Settings maps the names of settings in holdfastctl(8) to integers or strings, for example
+// Settings{"max-retries": 5, "key-mode": "ordered"}. It may be nil.
+type Settings map[string]any
+
+// SubscriptionOptions describes a subscription. Only Topic is required.
+type SubscriptionOptions struct {
+	Topic    string   // the name of the topic
+	Kinds    []string // selects messages of these kinds
+	Prefix   string   // selects messages whose subject starts with this path
+	From     string   // starts a new subscription with the archived messages since this time, such as "2h ago"
+	Settings Settings
+}
+
+// A command is a request on the control connection.
+type command struct {
+	Cmd      string   `json:"cmd"`
+	Name     string   `json:"name"`
+	Settings Settings `json:"settings,omitempty"`
+	Topic    string   `json:"topic,omitempty"`
+	Kinds    string   `json:"kinds,omitempty"`
+	Prefix   string   `json:"prefix,omitempty"`
+	From     string   `json:"from,omitempty"`
+}
+
+// DeclareQueue creates the queue if it does not exist, which requires the admin permission. An existing queue is never
+// changed. If its settings differ from the requested ones, the library logs a warning.
+func (c *Client) DeclareQueue(ctx context.Context, name string, settings Settings) (*Queue, error) {
+	if err := c.declare(ctx, command{Cmd: "queue declare", Name: name, Settings: settings}); err != nil {
+		return nil, err
+	}
+	return c.Queue(name), nil
+}
+
+// DeclareTopic creates the topic if it does not exist, in the same way as [Client.DeclareQueue].
+func (c *Client) DeclareTopic(ctx context.Context, name string, settings Settings) (*Topic, error) {
+	if err := c.declare(ctx, command{Cmd: "topic declare", Name: name, Settings: settings}); err != nil {
+		return nil, err
+	}
+	return c.Topic(name), nil
+}
+
+// DeclareSubscription creates the subscription if it does not exist, in the same way as [Client.DeclareQueue].
+func (c *Client) DeclareSubscription(ctx context.Context, name string, options SubscriptionOptions) (*Queue, error) {
+	err := c.declare(ctx, command{
+		Cmd: "subscription declare", Name: name, Settings: options.Settings,
+		Topic: options.Topic, Kinds: strings.Join(options.Kinds, ","), Prefix: options.Prefix, From: options.From,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return c.Queue(name), nil
+}
+
+func (c *Client) declare(ctx context.Context, request command) error {
+	if c.closed.Err() != nil {
+		return ErrClosed
+	}
+	text, err := marshal(request)
+	if err != nil {
+		return errorf(CodeInvalid, "%s %s: invalid settings: %w", request.Cmd, request.Name, err)
+	}
+	reply, err := c.config.runCommand(ctx, text)
+	if err != nil {
+		return err
+	} else if reply.Code != 0 {
+		return errorf(reply.Code, "%s %s: %s", request.Cmd, request.Name, reply.Reason)
+	}
+	if len(reply.Result.Differences) > 0 {
+		c.config.log().Warn("holdfast: the declared object already exists with other settings and was not changed",
+			"name", request.Name, "actual", string(encode(reply.Result.Differences)))
+	}
+	return nil
+}
+
+// A controlRequest is the role that sends one command. Commands are rare and idempotent, so each one opens its own
+// connection and is repeated after a failure.
+type controlRequest struct {
+	sync.Mutex
+	text  []byte
+	reply *frame
+	stop  context.CancelCauseFunc
+}
+
+// runCommand returns the reply to a command. If text is nil, it only verifies the certificate and the access key.
+func (c *config) runCommand(ctx context.Context, text []byte) (*frame, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.ConnectTimeout)
+	defer cancel()
+	request := &controlRequest{text: text}
+	ctx, request.stop = context.WithCancelCause(ctx)
+	err := c.maintain(ctx, target{}, request)
+	return request.reply, err
+}
+
+func (r *controlRequest) login() fields { return fields{} }
+
+func (r *controlRequest) loggedIn(conn *connection, _ *frame) {
+	if r.text == nil {
+		r.stop(errStopped)
+		return
+	}
+	conn.request(r.text, func(reply *frame) {
+		if isTransient(reply.Code) {
+			conn.end(reply.err())
+			return
+		}
+		r.reply = reply
+		r.stop(errStopped)
+	})
+}
+
+// At the first contact, a certificate error is a mistake in the configuration. Later it is treated as an outage.
+func (r *controlRequest) lost(err *Error) {
+	if r.text == nil && err.Code == CodeCertificate {
+		r.stop(err)
+	}
+}

@@ -1,0 +1,135 @@
+package holdfast
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"strings"
+	"time"
+	"unicode"
+)
+
+const (
+	maxReasonBytes = 256
+	maxRetryDelay  = 365 * 24 * time.Hour
+)
+
+// A Message is one delivery of a message.
+//
+// The handler's result normally settles it. Ack, Retry, RetryAfter and Reject settle it explicitly, from any goroutine
+// and without waiting for the server. They return [ErrRevoked] if the message is already settled or was revoked.
+type Message struct {
+	ID         string
+	Queue      string // the queue or subscription that delivered the message
+	Body       []byte
+	Binary     bool // whether the message was published as binary data
+	Key        string
+	Attributes map[string]string
+	Deliveries int // the number of this delivery, starting at 1
+	ReceivedAt time.Time
+
+	// These fields are set only in a message from a topic.
+	SequenceNumber uint64
+	Kind, Subject  string
+	AcceptedAt     time.Time
+	Replayed       bool
+
+	// These fields are set only in a message from a subscription's dead-letter queue.
+	DeadDeliveries int
+	DeadReason     string
+	DeadAt         time.Time
+
+	settle func(settlement) bool
+}
+
+func newMessage(queue string, f *frame, settle func(settlement) bool) *Message {
+	m := &Message{
+		ID: f.ID, Queue: queue, Binary: f.Type == typeBinary, Key: f.PublisherKey, Attributes: f.Attributes,
+		Deliveries: f.Deliveries, ReceivedAt: time.Unix(f.RecDat, 0),
+		SequenceNumber: f.SequenceNumber, Kind: f.Kind, Subject: f.Topic, AcceptedAt: timeOf(f.AcceptedAt),
+		Replayed: f.Replayed, DeadDeliveries: f.DeadDeliveries, DeadReason: f.DeadReason, DeadAt: timeOf(f.DeadAt),
+		settle: settle,
+	}
+	if m.Binary {
+		m.Body, _ = base64.StdEncoding.DecodeString(*f.Body) // The server stores only valid base64.
+	} else {
+		m.Body = []byte(*f.Body)
+	}
+	return m
+}
+
+func timeOf(milliseconds int64) time.Time {
+	if milliseconds == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(milliseconds)
+}
+
+// JSON decodes the body into value, as [json.Unmarshal] does.
+func (m *Message) JSON(value any) error {
+	if err := json.Unmarshal(m.Body, value); err != nil {
+		return errorf(CodeInvalid, "cannot decode the body: %w", err)
+	}
+	return nil
+}
+
+// Ack acknowledges the message.
+func (m *Message) Ack() error { return m.settleAs(ack) }
+
+// Retry requests a new delivery after the queue's backoff.
+func (m *Message) Retry(reason string) error { return m.settleAs(retry(reason)) }
+
+// RetryAfter requests a new delivery after the delay, which is rounded up to whole seconds and limited to 365 days.
+func (m *Message) RetryAfter(delay time.Duration, reason string) error {
+	return m.settleAs(retryAfter(delay, reason))
+}
+
+// Reject dead-letters the message.
+func (m *Message) Reject(reason string) error { return m.settleAs(reject(reason)) }
+
+// settleAs accepts a Message that an application's test has constructed, and does nothing with it.
+func (m *Message) settleAs(how settlement) error {
+	if m.settle != nil && !m.settle(how) {
+		return ErrRevoked
+	}
+	return nil
+}
+
+// A settlement is an ack or nack request.
+type settlement struct {
+	ID      string `json:"id"`
+	Ack     int    `json:"ack"`
+	Retry   any    `json:"retry,omitempty"` // true for the queue's backoff, or a number of seconds
+	Unseen  bool   `json:"unseen,omitempty"`
+	Requeue bool   `json:"requeue,omitempty"`
+	Reason  string `json:"reason,omitempty"`
+}
+
+var (
+	ack = settlement{Ack: 1}
+	// unseen returns a message that no handler has started. This does not count as a delivery.
+	unseen = settlement{Unseen: true}
+	// requeue returns a message whose handler was interrupted by a shutdown. This does not count as a failure.
+	requeue = settlement{Requeue: true}
+)
+
+func retry(reason string) settlement  { return settlement{Retry: true, Reason: encodeReason(reason)} }
+func reject(reason string) settlement { return settlement{Reason: encodeReason(reason)} }
+
+func retryAfter(delay time.Duration, reason string) settlement {
+	return settlement{Retry: wholeSeconds(min(max(delay, 0), maxRetryDelay)), Reason: encodeReason(reason)}
+}
+
+func (s settlement) isRejection() bool {
+	return s.Ack == 0 && s.Retry == nil && !s.Unseen && !s.Requeue
+}
+
+// encodeReason returns a reason that the server accepts: one line of valid UTF-8 with at most maxReasonBytes bytes.
+func encodeReason(text string) string {
+	line := strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, text)
+	return strings.ToValidUTF8(line[:min(len(line), maxReasonBytes)], "")
+}

@@ -1,0 +1,157 @@
+package holdfast
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"log/slog"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+)
+
+const library = "holdfast-go/0.1.0"
+
+// Options configures [Connect]. A zero field selects the default.
+type Options struct {
+	// URLs lists the nodes as wss://HOST:PORT. The default is HOLDFAST_URL, which separates them with commas.
+	URLs []string
+	// AccessKey has the form ID:SECRET. The default is HOLDFAST_ACCESS_KEY.
+	AccessKey string
+	// CA is the path of a PEM file with the CAs to trust. The default is HOLDFAST_CA, or else the system's CAs.
+	CA string
+	// Name is the name under which operators see this client. The default is HOSTNAME:PID.
+	Name string
+	// Logger receives handler failures, outages and lost sessions. The default is [slog.Default].
+	Logger *slog.Logger
+	// Listener receives every connection event. Several goroutines call it, and it must not block or use the client.
+	Listener func(Event)
+	// Tracer traces publishes and handlers. The package otelholdfast has one for OpenTelemetry.
+	Tracer Tracer
+	// ConnectTimeout is the time limit for Connect and for each declaration. The default is 15 seconds.
+	ConnectTimeout time.Duration
+	// OutageTimeout is how long publishers and consumers try to reconnect before they fail. The default is no limit.
+	OutageTimeout time.Duration
+	// GracePeriod is how long a shutdown waits for running handlers before it cancels them. The default is 20 seconds.
+	GracePeriod time.Duration
+	// CloseTimeout is how long a shutdown then waits for confirmations. The default is 10 seconds.
+	CloseTimeout time.Duration
+	// MaxPending is the maximum number of unconfirmed publishes for each destination. The default is 1000.
+	MaxPending int
+	// Heartbeat is the heartbeat interval. A connection is replaced after three intervals without input. The default
+	// is 2 seconds.
+	Heartbeat time.Duration
+}
+
+// An EventType identifies an [Event].
+type EventType string
+
+// The types of events. Each failed connection attempt also reports Disconnected.
+const (
+	Connected    EventType = "connected"
+	Disconnected EventType = "disconnected"
+	SessionLost  EventType = "session-lost"
+)
+
+// An Event reports a change of one connection to [Options.Listener].
+type Event struct {
+	Type  EventType
+	Queue string // the queue or topic, which is empty during Connect and declarations
+	URL   string
+	Err   error
+}
+
+// A Tracer creates spans and carries their context in message attributes.
+type Tracer interface {
+	// StartSend is called before a publish, and may add to attributes. The library calls end with the result.
+	StartSend(ctx context.Context, destination string, attributes map[string]string) (end func(id string, err error))
+	// StartProcess is called before a handler, and returns the handler's context. The library calls end with the
+	// handler's result.
+	StartProcess(ctx context.Context, messages []*Message, isBatch bool) (_ context.Context, end func(err error))
+}
+
+// A config holds the validated options with their defaults. It never changes.
+type config struct {
+	Options
+	keyID, secret string
+	roots         *x509.CertPool
+}
+
+func newConfig(options Options) (*config, error) {
+	c := &config{Options: options}
+	host, _ := os.Hostname() // The process id alone is still a useful name.
+	c.Name = orDefault(c.Name, fmt.Sprintf("%s:%d", host, os.Getpid()))
+	c.ConnectTimeout = orDefault(c.ConnectTimeout, 15*time.Second)
+	c.GracePeriod = orDefault(c.GracePeriod, 20*time.Second)
+	c.CloseTimeout = orDefault(c.CloseTimeout, 10*time.Second)
+	c.MaxPending = orDefault(c.MaxPending, 1000)
+	c.Heartbeat = orDefault(c.Heartbeat, 2*time.Second)
+	if c.MaxPending < 0 || min(c.ConnectTimeout, c.OutageTimeout, c.GracePeriod, c.CloseTimeout, c.Heartbeat) < 0 {
+		return nil, errorf(CodeInvalid, "MaxPending and the durations in Options must not be negative")
+	}
+	for _, read := range []func() error{c.readURLs, c.readAccessKey, c.readCA} {
+		if err := read(); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+func (c *config) readURLs() error {
+	list := orDefault(strings.Join(c.URLs, ","), os.Getenv("HOLDFAST_URL"))
+	if list == "" {
+		return errorf(CodeInvalid,
+			`no address: set Options.URLs or HOLDFAST_URL (for a local cluster: eval "$(deploy/local-cluster env)")`)
+	}
+	c.URLs = nil
+	for _, address := range strings.Split(list, ",") {
+		origin := strings.TrimSuffix(strings.TrimSpace(address), "/")
+		if parsed, err := url.Parse(origin); err != nil || parsed.Host == "" || origin != "wss://"+parsed.Host {
+			return errorf(CodeInvalid,
+				"%q is not an address of the form wss://HOST:PORT (Client.Queue selects the queue)", address)
+		}
+		c.URLs = append(c.URLs, origin)
+	}
+	return nil
+}
+
+func (c *config) readAccessKey() error {
+	c.keyID, c.secret, _ = strings.Cut(orDefault(c.AccessKey, os.Getenv("HOLDFAST_ACCESS_KEY")), ":")
+	if c.keyID == "" || c.secret == "" {
+		return errorf(CodeInvalid, "set Options.AccessKey or HOLDFAST_ACCESS_KEY to an access key of the form ID:SECRET")
+	}
+	return nil
+}
+
+func (c *config) readCA() error {
+	path := orDefault(c.CA, os.Getenv("HOLDFAST_CA"))
+	if path == "" {
+		return nil
+	}
+	pem, err := os.ReadFile(path)
+	if err != nil {
+		return errorf(CodeInvalid, "cannot read the CA certificate: %w", err)
+	}
+	if c.roots = x509.NewCertPool(); !c.roots.AppendCertsFromPEM(pem) {
+		return errorf(CodeInvalid, "%s contains no certificate in PEM format", path)
+	}
+	return nil
+}
+
+// log looks up the default logger on each use, so that a later slog.SetDefault takes effect.
+func (c *config) log() *slog.Logger { return orDefault(c.Logger, slog.Default()) }
+
+func (c *config) emit(event Event) {
+	if c.Listener != nil {
+		c.Listener(event)
+	}
+}
+
+func orDefault[T comparable](value, fallback T) T {
+	var zero T
+	if value == zero {
+		return fallback
+	}
+	return value
+}

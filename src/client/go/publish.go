@@ -1,0 +1,197 @@
+package holdfast
+
+import (
+	"context"
+	"encoding/base64"
+	"maps"
+	"time"
+	"unicode/utf8"
+)
+
+const (
+	maxMessageBytes      = 1 << 20
+	typeText, typeBinary = 1, 2
+)
+
+// A Durability is the guarantee that the confirmation of a publish gives. Zero selects the queue's default-durability.
+type Durability int
+
+// The durabilities, which the protocol and holdfastctl call 0, 1 and 2.
+const (
+	InMemory Durability = -1 // The leader has the message in memory.
+	Written  Durability = 1  // A quorum has written the message.
+	Synced   Durability = 2  // A quorum has fsynced the message.
+)
+
+// PublishOptions configures one message. A zero field selects the default. Durations are rounded up to whole seconds.
+type PublishOptions struct {
+	// Key is the message key, of up to 128 bytes. The queue's key-mode determines its effect.
+	Key        string
+	Attributes map[string]string
+	// Delay is the time before the first delivery, up to 365 days. The default is the queue's delay-secs, and a
+	// negative value means no delay.
+	Delay time.Duration
+	// TTL is the time after which the message expires.
+	TTL        time.Duration
+	Durability Durability
+	// Priority is from 1 (first) to 16. The default is 8.
+	Priority int
+	// Another publish with this DedupID within the queue's dedup-window-secs stores nothing and returns the first id.
+	DedupID string
+	// Kind is a label such as "article", and Subject is a path such as "news/sport". Subscriptions can filter on them.
+	Kind, Subject string
+	// Binary sends the body as binary data even if it is valid UTF-8.
+	Binary bool
+}
+
+// An Outgoing is one message for [Destination.PublishMany].
+type Outgoing struct {
+	Body    []byte
+	Options PublishOptions
+}
+
+// A Result is the outcome of a publish. It has either the message id or an error.
+type Result struct {
+	ID  string
+	Err error
+}
+
+// A Destination is the part of a [Queue] or [Topic] that publishes. Messages are stored once and in call order.
+type Destination struct {
+	client *Client
+	target target
+}
+
+// Name returns the name of the queue or topic.
+func (d Destination) Name() string { return d.target.name }
+
+// Publish returns the message id when the cluster has confirmed the message. During an outage, it waits until ctx ends
+// or [Options.OutageTimeout] passes. It then returns [ErrTimeout], and the message may or may not be stored.
+func (d Destination) Publish(ctx context.Context, body []byte, options PublishOptions) (string, error) {
+	result := <-d.PublishAsync(ctx, body, options)
+	return result.ID, result.Err
+}
+
+// PublishJSON publishes the JSON encoding of value, with the attribute content-type set to application/json.
+func (d Destination) PublishJSON(ctx context.Context, value any, options PublishOptions) (string, error) {
+	message, err := JSON(value, options)
+	if err != nil {
+		return "", err
+	}
+	return d.Publish(ctx, message.Body, message.Options)
+}
+
+// JSON returns the message that [Destination.PublishJSON] would publish, for use with [Destination.PublishMany].
+func JSON(value any, options PublishOptions) (Outgoing, error) {
+	body, err := marshal(value)
+	if err != nil {
+		return Outgoing{}, errorf(CodeInvalid, "the body cannot be encoded as JSON: %w", err)
+	}
+	attributes := map[string]string{"content-type": "application/json"}
+	maps.Copy(attributes, options.Attributes)
+	options.Attributes = attributes
+	return Outgoing{body, options}, nil
+}
+
+// PublishMany publishes the messages in order, without waiting for each confirmation. It always returns one result for
+// each message. The error is the first error in the results.
+func (d Destination) PublishMany(ctx context.Context, messages []Outgoing) (results []Result, err error) {
+	pending := make([]<-chan Result, len(messages))
+	for i, message := range messages {
+		pending[i] = d.PublishAsync(ctx, message.Body, message.Options)
+	}
+	for i := range pending {
+		if results = append(results, <-pending[i]); err == nil {
+			err = results[i].Err
+		}
+	}
+	return results, err
+}
+
+// PublishAsync starts a publish and returns a channel that receives its result. It blocks only while
+// [Options.MaxPending] messages are unconfirmed. The caller may reuse body as soon as the call returns.
+func (d Destination) PublishAsync(ctx context.Context, body []byte, options PublishOptions) <-chan Result {
+	results := make(chan Result, 1)
+	endSpan := func(string, error) {}
+	if tracer := d.client.config.Tracer; tracer != nil {
+		attributes := map[string]string{}
+		maps.Copy(attributes, options.Attributes)
+		options.Attributes = attributes
+		endSpan = tracer.StartSend(ctx, d.Name(), attributes)
+	}
+	report := func(result Result) {
+		endSpan(result.ID, result.Err)
+		results <- result
+	}
+	if err := d.submit(ctx, body, options, report); err != nil {
+		report(Result{Err: err})
+	}
+	return results
+}
+
+// submit either returns an error or arranges for one call of report.
+func (d Destination) submit(ctx context.Context, body []byte, options PublishOptions, report func(Result)) error {
+	if err := d.target.check(); err != nil {
+		return err
+	}
+	text, err := encodePublish(body, options)
+	if err != nil {
+		return err
+	}
+	publisher, err := d.client.beginPublish(d.target)
+	if err != nil {
+		return err
+	}
+	publisher.add(ctx, &publish{text: text, isDurable: options.Durability != InMemory, report: func(result Result) {
+		report(result)
+		d.client.publishing.Done()
+	}})
+	return nil
+}
+
+func encodePublish(body []byte, options PublishOptions) ([]byte, error) {
+	size := len(body)
+	for name, value := range options.Attributes {
+		size += len(name) + len(value)
+	}
+	if size > maxMessageBytes {
+		return nil, errorf(CodeTooLarge, "the message has %d bytes, but the limit is %d", size, maxMessageBytes)
+	}
+	request := struct {
+		Body       string            `json:"body"`
+		Type       int               `json:"type"`
+		Key        string            `json:"publisherkey,omitempty"`
+		Attributes map[string]string `json:"attributes,omitempty"`
+		Delay      any               `json:"delay,omitempty"`
+		Durability any               `json:"durability,omitempty"`
+		TTL        int64             `json:"ttl,omitempty"`
+		Priority   int               `json:"priority,omitempty"`
+		DedupID    string            `json:"dedupid,omitempty"`
+		Kind       string            `json:"kind,omitempty"`
+		Subject    string            `json:"topic,omitempty"`
+	}{
+		Key: options.Key, Attributes: options.Attributes, TTL: wholeSeconds(options.TTL), Priority: options.Priority,
+		DedupID: options.DedupID, Kind: options.Kind, Subject: options.Subject,
+	}
+	if options.Binary || !utf8.Valid(body) {
+		request.Body, request.Type = base64.StdEncoding.EncodeToString(body), typeBinary
+	} else {
+		request.Body, request.Type = string(body), typeText
+	}
+	if options.Delay != 0 {
+		request.Delay = wholeSeconds(max(options.Delay, 0))
+	}
+	if options.Durability != 0 {
+		request.Durability = max(options.Durability, 0)
+	}
+	return encode(request), nil
+}
+
+// wholeSeconds rounds a duration up.
+func wholeSeconds(duration time.Duration) int64 {
+	seconds := int64(duration / time.Second)
+	if duration%time.Second > 0 {
+		seconds++
+	}
+	return seconds
+}

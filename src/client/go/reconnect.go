@@ -1,0 +1,211 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand"
+	"net/url"
+	"sync"
+	"time"
+)
+
+const (
+	minBackoff      = 100 * time.Millisecond
+	maxBackoff      = 3 * time.Second
+	stableAfter     = 5 * time.Second
+	warningInterval = time.Minute
+	// A node that is catching up may not know a queue yet, so several nodes must report that the queue does not exist.
+	minMissingReports = 3
+)
+
+// errStopped is the cause with which a role cancels its context when it has finished normally.
+var errStopped = errors.New("stopped")
+
+// A target is the queue or topic of a connection. The zero value stands for the control connection.
+type target struct{ kind, name string }
+
+func (t target) String() string {
+	if t.kind == "" {
+		return "control connection"
+	}
+	return fmt.Sprintf("%s %q", t.kind, t.name)
+}
+
+func (t target) path() string {
+	if t.kind == "" {
+		return "/$control"
+	}
+	return "/" + url.PathEscape(t.name)
+}
+
+// check rejects an empty name, for which the server would select its default queue.
+func (t target) check() error {
+	if t.name == "" {
+		return errorf(CodeInvalid, "the name of a %s must not be empty", t.kind)
+	}
+	return nil
+}
+
+// A role is the user of a connection: a publisher, a consumer session or a control request. Its other methods are
+// called with its lock held.
+type role interface {
+	sync.Locker
+	// login returns the role's fields of the login request.
+	login() fields
+	loggedIn(conn *connection, reply *frame)
+	// lost is called after each connection and each failed attempt.
+	lost(err *Error)
+}
+
+// A reconnector opens a new connection whenever the previous one ends. Only the goroutine in maintain uses it.
+type reconnector struct {
+	*config
+	target         target
+	role           role
+	cancel         context.CancelCauseFunc
+	outageTimer    *time.Timer
+	missingReports int
+	warnedAt       time.Time
+	isOutageLogged bool
+}
+
+// maintain keeps a logged-in connection for the role, and reconnects with exponential backoff. It returns after a
+// permanent error, after OutageTimeout, or when ctx ends. The result is nil if the cause of ctx is errStopped.
+func (c *config) maintain(ctx context.Context, to target, role role) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(errStopped)
+	r := &reconnector{config: c, target: to, role: role, cancel: cancel}
+	defer r.stopOutageTimer()
+	lastReason := "no response"
+	backoff := minBackoff
+	for attempt := rand.Intn(1 << 16); ctx.Err() == nil; attempt++ {
+		r.startOutageTimer()
+		rounds, index := attempt/len(c.URLs), attempt%len(c.URLs)
+		address, began := c.URLs[index]+to.path(), time.Now()
+		replies, err := r.serve(ctx, address, rounds+index)
+		if ctx.Err() == nil {
+			lastReason = err.Reason
+		}
+		if r.isPermanent(err) {
+			cancel(r.explain(err))
+		}
+		role.Lock()
+		role.lost(err)
+		role.Unlock()
+		if ctx.Err() != nil {
+			break
+		}
+		wasStable := replies > 0 && time.Since(began) > stableAfter
+		r.reportDisconnection(address, err, wasStable)
+		if wasStable || replies > 1 {
+			backoff = minBackoff
+		}
+		r.startOutageTimer()
+		sleep(ctx, backoff/2+time.Duration(rand.Int63n(int64(backoff/2))))
+		backoff = min(2*backoff, maxBackoff)
+	}
+	cause := context.Cause(ctx)
+	if cause == errStopped {
+		return nil
+	} else if err, ok := cause.(*Error); ok {
+		return err
+	}
+	return errorf(CodeTimeout, "%s: %w: %s", to, cause, lastReason)
+}
+
+// serve opens a connection, logs in and dispatches frames until the connection ends.
+func (r *reconnector) serve(ctx context.Context, address string, rotation int) (replies int, _ *Error) {
+	conn, err := r.dial(ctx, address, rotation, r.role)
+	if err != nil {
+		return 0, err
+	}
+	r.role.Lock()
+	login := r.role.login()
+	login["username"], login["password"], login["clientname"], login["clientlibrary"] = r.keyID, r.secret, r.Name, library
+	conn.request(encode(login), func(reply *frame) {
+		if reply.Code != 0 {
+			conn.end(reply.err())
+			return
+		}
+		r.reportLogin(address)
+		r.role.loggedIn(conn, reply)
+	})
+	r.role.Unlock()
+	err = conn.read()
+	return conn.replies, err
+}
+
+func (r *reconnector) startOutageTimer() {
+	if r.outageTimer == nil && r.OutageTimeout > 0 && r.target.kind != "" {
+		r.outageTimer = time.AfterFunc(r.OutageTimeout, func() {
+			r.cancel(fmt.Errorf("no connection for %s", r.OutageTimeout))
+		})
+	}
+}
+
+func (r *reconnector) stopOutageTimer() {
+	if r.outageTimer != nil {
+		r.outageTimer.Stop()
+		r.outageTimer = nil
+	}
+}
+
+// isPermanent reports whether a new connection cannot succeed after this error.
+func (r *reconnector) isPermanent(err *Error) bool {
+	switch err.Code {
+	case CodeConnection, CodeCertificate, CodeTooLarge, codeCannotResume, codeClientLimit:
+		return false
+	case CodeNoSuchQueue:
+		r.missingReports++
+		return r.missingReports >= max(minMissingReports, len(r.URLs))
+	}
+	return !isTransient(err.Code)
+}
+
+// explain adds the names and the remedy to a permanent error.
+func (r *reconnector) explain(err *Error) *Error {
+	switch {
+	case err.Code == CodeWrongLogin:
+		return errorf(err.Code, "the access key %q does not exist or its secret is wrong", r.keyID)
+	case err.Code == CodeForbidden:
+		return errorf(err.Code, "%s: the access key %q lacks a permission: %s", r.target, r.keyID, err.Reason)
+	case err.Code == CodeNoSuchQueue && r.target.kind != "":
+		method := map[string]string{"queue": "DeclareQueue", "topic": "DeclareTopic"}[r.target.kind]
+		return errorf(err.Code, "the %s does not exist: call Client.%s or run holdfastctl %s declare %s",
+			r.target, method, r.target.kind, r.target.name)
+	}
+	return errorf(err.Code, "%s: %s", r.target, err.Reason)
+}
+
+func (r *reconnector) reportLogin(address string) {
+	r.stopOutageTimer()
+	r.missingReports = 0
+	if r.isOutageLogged {
+		r.log().Info("holdfast: connected", "url", address)
+	}
+	r.isOutageLogged = false
+	if r.target.kind != "" {
+		r.emit(Event{Connected, r.target.name, address, nil})
+	}
+}
+
+// reportDisconnection reports every failure to the listener, but logs only the start of an outage and then one failure
+// per minute.
+func (r *reconnector) reportDisconnection(address string, err *Error, wasStable bool) {
+	r.emit(Event{Disconnected, r.target.name, address, err})
+	if err.Code == CodeNoSuchQueue || (!wasStable && time.Since(r.warnedAt) < warningInterval) {
+		return
+	}
+	r.warnedAt, r.isOutageLogged = time.Now(), true
+	r.log().Warn("holdfast: the connection failed; reconnecting", "url", address, "error", err)
+}
+
+func sleep(ctx context.Context, duration time.Duration) {
+	timer := time.NewTimer(duration)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+}

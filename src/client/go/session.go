@@ -1,0 +1,288 @@
+package holdfast
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+)
+
+const (
+	resumeTimeout   = 5 * time.Second
+	maxPingInterval = 30 * time.Second
+)
+
+// A delivery is a message in flight. It stays in flight until the server confirms its settlement or revokes it.
+type delivery struct {
+	frame      *frame
+	deliveries int         // the highest delivery count that the server has sent for the message
+	settlement *settlement // nil until the delivery is settled
+	duplicate  *frame      // a delivery of the same message that arrived after the settlement was sent
+	call       *call       // set while a handler is responsible for the delivery
+}
+
+// isNewAttempt reports whether f is a new delivery after d was returned, as opposed to a replay.
+func (d *delivery) isNewAttempt(f *frame) bool {
+	return d.settlement != nil && d.settlement.Ack == 0 && (d.settlement.Unseen || f.Deliveries > d.deliveries)
+}
+
+// A sessionOwner decides which handler runs when. Its methods are called with the session's lock held.
+type sessionOwner interface {
+	capacity() int
+	onDelivery(*delivery)
+	// onRevocation is called for an unsettled delivery, which must not be settled afterwards.
+	onRevocation(*delivery, *Error)
+}
+
+// A session is the protocol side of a consumer. It tracks the in-flight messages, sends their settlements and the
+// capacity, and resumes after a lost connection. After a resume, the server replays all in-flight messages. The session
+// filters out these duplicates, and then resends the settlements that are still unconfirmed.
+//
+// All methods require the lock, which also protects the owner.
+type session struct {
+	config *config
+	queue  string
+	owner  sessionOwner
+	stop   context.CancelCauseFunc // ends the reconnection loop
+
+	sync.Mutex
+	conn                *connection // set from the login until the logout or the disconnection
+	id                  string      // the session that the next login resumes
+	hasReceived         bool
+	refusedAt           time.Time // the time at which the server first refused to resume the session
+	inFlight            map[string]*delivery
+	unsent              []*delivery // the deliveries whose settlements the next flush sends
+	offered             int         // the capacity that the server has, once it has processed all requests
+	maxCapacity         int
+	repliesBeforeLogout int  // the number of pending requests that can lead to another request
+	isCatchingUp        bool // Settlements are deferred until the replay has shown which of them took effect.
+	isFlushScheduled    bool
+	isClosing           bool
+	isLoggingOut        bool
+	closeTimer          *time.Timer
+}
+
+func newSession(config *config, queue string, owner sessionOwner, stop context.CancelCauseFunc) *session {
+	return &session{
+		config: config, queue: queue, owner: owner, stop: stop,
+		inFlight: map[string]*delivery{}, maxCapacity: math.MaxInt,
+	}
+}
+
+// after runs the action with the lock held. The action can still run after a call of the timer's Stop method.
+func (s *session) after(delay time.Duration, action func()) *time.Timer {
+	return time.AfterFunc(delay, func() {
+		s.Lock()
+		defer s.Unlock()
+		action()
+	})
+}
+
+func (s *session) settle(d *delivery, how settlement) {
+	how.ID = d.frame.ID
+	d.settlement = &how
+	s.unsent = append(s.unsent, d)
+	s.update()
+}
+
+// update sends the settlements and the owner's capacity soon. The delay lets changes that cancel out do so.
+func (s *session) update() {
+	if s.isFlushScheduled {
+		return
+	}
+	s.isFlushScheduled = true
+	go func() {
+		s.Lock()
+		defer s.Unlock()
+		s.isFlushScheduled = false
+		s.flush()
+	}()
+}
+
+// close sends the remaining settlements and logs out, within CloseTimeout. The owner's capacity must be 0.
+func (s *session) close() {
+	s.isClosing = true
+	s.closeTimer = s.after(s.config.CloseTimeout, func() {
+		if count := len(s.inFlight); count > 0 {
+			s.stop(errorf(CodeTimeout, "queue %q: %d unconfirmed messages may be delivered again", s.queue, count))
+		} else {
+			s.stop(errStopped)
+		}
+	})
+	s.update()
+}
+
+func (s *session) login() fields {
+	s.offered = s.wantedCapacity()
+	login := fields{"role": "subscriber", "queuetype": "distribute", "extended": true, "capacity": s.offered}
+	if s.id != "" {
+		login["sessionid"], login["replay"] = s.id, true
+	}
+	return login
+}
+
+func (s *session) loggedIn(conn *connection, reply *frame) {
+	isResumed := s.id != ""
+	s.conn, s.id, s.hasReceived, s.refusedAt = conn, reply.SessionID, isResumed, time.Time{}
+	s.maxCapacity, s.repliesBeforeLogout = reply.Settings.MaxCapacity, 0
+	conn.onPush = func(f *frame) {
+		if f.Body != nil {
+			s.onDelivery(f)
+		} else {
+			s.onRevocation(f)
+		}
+	}
+	timeout := time.Duration(reply.Settings.ConsumerTimeoutSecs) * time.Second
+	go conn.every(min(orDefault(timeout/3, maxPingInterval), maxPingInterval), func() { go conn.ping() })
+	// The reply to a capacity request marks the end of the replay.
+	if s.isCatchingUp = isResumed; isResumed {
+		s.sendCapacity(s.wantedCapacity(), s.onCaughtUp)
+	}
+	s.update()
+}
+
+func (s *session) lost(err *Error) {
+	s.conn, s.isLoggingOut = nil, false
+	if err.Code == codeCannotResume {
+		// The server may not have noticed yet that the old connection is closed, so the resume is retried for a while.
+		// The server does not save a session that never received a message, so such a session is abandoned at once.
+		s.refusedAt = orDefault(s.refusedAt, time.Now())
+		if !s.hasReceived || time.Since(s.refusedAt) > resumeTimeout {
+			s.abandon()
+		}
+	}
+	s.flush()
+}
+
+func (s *session) onDelivery(f *frame) {
+	if s.conn == nil {
+		return // The logout requeues the message.
+	}
+	s.hasReceived = true
+	if known := s.inFlight[f.ID]; known != nil && !known.isNewAttempt(f) {
+		known.duplicate, known.deliveries = f, f.Deliveries
+		return
+	}
+	d := &delivery{frame: f, deliveries: f.Deliveries}
+	s.inFlight[f.ID] = d
+	s.owner.onDelivery(d)
+}
+
+func (s *session) onRevocation(f *frame) {
+	d := s.inFlight[f.ID]
+	if d == nil {
+		return
+	}
+	cause := "it was deleted or dead-lettered"
+	if f.TimedOut {
+		cause = "the queue's ack-timeout-secs has passed"
+	}
+	s.config.log().Warn("holdfast: the server revoked a message", "queue", s.queue, "id", f.ID, "cause", cause)
+	s.revoke(d, errorf(CodeRevoked, "the server revoked the message, because %s", cause))
+}
+
+func (s *session) onCaughtUp(*frame) {
+	s.isCatchingUp, s.unsent = false, nil
+	for _, d := range s.inFlight {
+		if d.settlement != nil {
+			s.unsent = append(s.unsent, d)
+		}
+	}
+}
+
+func (s *session) onSettled(conn *connection, d *delivery, reply *frame) {
+	switch {
+	case s.inFlight[d.frame.ID] != d:
+	case reply.Code == codeCannotBeDeadLetter:
+		s.settle(d, ack)
+	case reply.Code != 0 && reply.Code != codeNotInFlight:
+		conn.end(reply.err())
+	default:
+		delete(s.inFlight, d.frame.ID)
+		// If the settlement came too late, a delivery that arrived in the meantime was not a replay.
+		if reply.Code == codeNotInFlight && d.duplicate != nil {
+			s.onDelivery(d.duplicate)
+		}
+	}
+}
+
+// abandon gives up the saved session. The server delivers its messages again, possibly to another consumer.
+func (s *session) abandon() {
+	err := errorf(CodeRevoked, "the session was lost")
+	if s.hasReceived {
+		s.config.log().Warn("holdfast: the session was lost", "queue", s.queue, "in_flight", len(s.inFlight))
+	}
+	s.config.emit(Event{Type: SessionLost, Queue: s.queue, Err: err})
+	s.id = ""
+	for _, d := range s.inFlight {
+		s.revoke(d, err)
+	}
+}
+
+func (s *session) revoke(d *delivery, err *Error) {
+	delete(s.inFlight, d.frame.ID)
+	if d.settlement == nil {
+		s.owner.onRevocation(d, err)
+	}
+}
+
+func (s *session) wantedCapacity() int { return min(s.owner.capacity(), s.maxCapacity) }
+
+func (s *session) flush() {
+	if s.conn == nil {
+		if s.isClosing && len(s.inFlight) == 0 && !s.isLoggingOut {
+			s.stop(errStopped)
+		}
+		return
+	}
+	// The server must never see more free slots than there are. A lower capacity therefore precedes the settlements,
+	// and a higher capacity follows them.
+	capacity := s.wantedCapacity()
+	if capacity < s.offered {
+		s.sendCapacity(capacity, func(*frame) {})
+	}
+	if s.isCatchingUp {
+		return
+	}
+	for _, d := range s.unsent {
+		s.sendSettlement(d)
+	}
+	s.unsent = nil
+	if capacity > s.offered {
+		s.sendCapacity(capacity, func(*frame) {})
+	}
+	if s.isClosing && s.repliesBeforeLogout == 0 {
+		s.conn.request(encode(fields{"logout": true}), func(*frame) { s.stop(errStopped) })
+		s.conn, s.isLoggingOut = nil, true
+	}
+}
+
+func (s *session) sendCapacity(capacity int, onReply func(*frame)) {
+	s.offered = capacity
+	s.requestBeforeLogout(fields{"capacity": capacity}, onReply)
+}
+
+func (s *session) sendSettlement(d *delivery) {
+	if s.inFlight[d.frame.ID] != d {
+		return
+	}
+	d.duplicate = nil
+	conn := s.conn
+	onReply := func(reply *frame) { s.onSettled(conn, d, reply) }
+	// A message of durability 0 cannot become a dead letter, so its rejection fails and is replaced by an ack.
+	if d.settlement.isRejection() {
+		s.requestBeforeLogout(d.settlement, onReply)
+	} else {
+		conn.request(encode(d.settlement), onReply)
+	}
+}
+
+// requestBeforeLogout sends a request whose reply must arrive before the logout is sent.
+func (s *session) requestBeforeLogout(request any, onReply func(*frame)) {
+	s.repliesBeforeLogout++
+	s.conn.request(encode(request), func(reply *frame) {
+		s.repliesBeforeLogout--
+		onReply(reply)
+		s.update()
+	})
+}
