@@ -44,7 +44,7 @@ static_assert((int)HOLDFAST_WRONG_LOGIN == FAILURE_LOGIN &&
                   (int)HOLDFAST_TOO_MANY_SLOTS == FAILURE_CAPACITY &&
                   (int)HOLDFAST_NO_SUCH_QUEUE == FAILURE_NO_QUEUE &&
                   (int)HOLDFAST_TOO_LARGE == FAILURE_BODY_SIZE &&
-                  (int)HOLDFAST_DENIED == FAILURE_DENIED,
+                  (int)HOLDFAST_NOT_PERMITTED == FAILURE_DENIED,
               "the codes of rpc/error.h");
 
 static bool

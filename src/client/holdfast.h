@@ -28,9 +28,9 @@ enum holdfast_code {
     HOLDFAST_TOO_MANY_SLOTS = 300,
     HOLDFAST_NO_SUCH_QUEUE = 600,
     HOLDFAST_TOO_LARGE = 605,
-    HOLDFAST_DENIED = 660,  /* The access key lacks a permission. */
-    HOLDFAST_INVALID = 901, /* An address, option or function call is invalid. */
-    HOLDFAST_CLOSED = 902,  /* The client was closed before the operation completed. */
+    HOLDFAST_NOT_PERMITTED = 660, /* The access key lacks a permission. */
+    HOLDFAST_INVALID = 901,       /* An address, option or function call is invalid. */
+    HOLDFAST_CLOSED = 902, /* The client was closed before the operation completed. */
     HOLDFAST_TIMEOUT = 903,
     HOLDFAST_CERTIFICATE = 904, /* The server's certificate is not trusted. */
     /* The message may or may not have been stored. The server can no longer recognize a

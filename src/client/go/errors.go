@@ -14,7 +14,7 @@ const (
 	CodeQueueMemoryFull = 211
 	CodeNoSuchQueue     = 600
 	CodeTooLarge        = 605
-	CodeForbidden       = 660
+	CodeNotPermitted    = 660
 	CodeInvalid         = 901
 	CodeClosed          = 902
 	CodeTimeout         = 903
@@ -40,7 +40,7 @@ var (
 	ErrQueueMemoryFull error = errorf(CodeQueueMemoryFull, "the queue has reached max-messages-memory")
 	ErrNoSuchQueue     error = errorf(CodeNoSuchQueue, "the queue or topic does not exist")
 	ErrTooLarge        error = errorf(CodeTooLarge, "the message is too large")
-	ErrForbidden       error = errorf(CodeForbidden, "the access key lacks the permission")
+	ErrNotPermitted    error = errorf(CodeNotPermitted, "the access key lacks the permission")
 	ErrInvalid         error = errorf(CodeInvalid, "an argument or option is invalid")
 	ErrClosed          error = errorf(CodeClosed, "the client is closed")
 	ErrTimeout         error = errorf(CodeTimeout, "a timeout expired or the operation was cancelled")

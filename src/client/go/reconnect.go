@@ -168,7 +168,7 @@ func (r *reconnector) explain(err *Error) *Error {
 	switch {
 	case err.Code == CodeWrongLogin:
 		return errorf(err.Code, "the access key %q does not exist or its secret is wrong", r.keyID)
-	case err.Code == CodeForbidden:
+	case err.Code == CodeNotPermitted:
 		return errorf(err.Code, "%s: the access key %q lacks a permission: %s", r.target, r.keyID, err.Reason)
 	case err.Code == CodeNoSuchQueue && r.target.kind != "":
 		method := map[string]string{"queue": "DeclareQueue", "topic": "DeclareTopic"}[r.target.kind]

@@ -202,7 +202,7 @@ export class Reconnector {
     const method = kind === "topic" ? "declareTopic" : "declareQueue";
     const reason = {
       [Code.WRONG_LOGIN]: `${key} does not exist or its secret is wrong`,
-      [Code.FORBIDDEN]: `${this.#label}: ${key} lacks a permission: ${error.reason}`,
+      [Code.NOT_PERMITTED]: `${this.#label}: ${key} lacks a permission: ${error.reason}`,
       [Code.NO_SUCH_QUEUE]:
         name &&
         `the ${this.#label} does not exist: call client.${method}("${name}") or run holdfastctl ${kind} declare ${name}`,

@@ -9,7 +9,7 @@ export const Code = Object.freeze({
   QUEUE_MEMORY_FULL: 211,
   NO_SUCH_QUEUE: 600,
   TOO_LARGE: 605,
-  FORBIDDEN: 660,
+  NOT_PERMITTED: 660,
   INVALID: 901,
   CLOSED: 902,
   TIMEOUT: 903,

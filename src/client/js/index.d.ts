@@ -273,7 +273,7 @@ export const Code: {
   /** The message exceeds the queue's `max-message-bytes`. */
   readonly TOO_LARGE: 605;
   /** The access key lacks the permission. */
-  readonly FORBIDDEN: 660;
+  readonly NOT_PERMITTED: 660;
   /** An argument or option is invalid. */
   readonly INVALID: 901;
   /** The client has been closed. */
