@@ -160,7 +160,7 @@ process.on("exit", () => shared.cluster.down());
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
 // Scenarios without node faults mostly wait, so each language runs several at once, on separate queues.
-const lanes = flags.short ? [1, 2] : [1, 2, 3];
+const lanes = [1, 2, 3];
 await Promise.all(
   languages.flatMap((language) => {
     const tests = new RegExp(flags.only).test(OWN_TESTS) ? LANGUAGES[language].tests : [];

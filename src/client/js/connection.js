@@ -200,12 +200,11 @@ export class Reconnector {
     const { kind, name } = this.#target ?? {};
     const key = `the access key "${this.#config.login.username}"`;
     const method = kind === "topic" ? "declareTopic" : "declareQueue";
+    const remedy = `call client.${method}("${name}") or run holdfastctl ${kind} declare ${name}`;
     const reason = {
       [Code.WRONG_LOGIN]: `${key} does not exist or its secret is wrong`,
       [Code.NOT_PERMITTED]: `${this.#label}: ${key} lacks a permission: ${error.reason}`,
-      [Code.NO_SUCH_QUEUE]:
-        name &&
-        `the ${this.#label} does not exist: call client.${method}("${name}") or run holdfastctl ${kind} declare ${name}`,
+      [Code.NO_SUCH_QUEUE]: name && `the ${this.#label} does not exist: ${remedy}`,
     }[error.code];
     return new HoldfastError(error.code, reason ?? `${this.#label}: ${error.reason}`);
   }

@@ -122,7 +122,10 @@ export interface Topic<T = any> {
    * Publishes the messages in order, without waiting for each confirmation. Resolves with one result for each message,
    * so check each for an `error`. `options` has the defaults for all messages.
    */
-  publishMany(messages: Iterable<{ body: Body<T> } & PublishOptions>, options?: PublishOptions): Promise<PublishResult[]>;
+  publishMany(
+    messages: Iterable<{ body: Body<T> } & PublishOptions>,
+    options?: PublishOptions,
+  ): Promise<PublishResult[]>;
   /** Resolves when fewer than `maxPending` messages are unconfirmed. A loop that does not await publish() needs it. */
   ready(): Promise<void>;
 }
@@ -213,8 +216,8 @@ export interface Message<T = any> {
   readonly receivedAt: Date;
   /**
    * Aborts when the handler's result no longer counts. The code of its `reason` is TIMEOUT after the handler's timeout,
-   * REVOKED after a revocation or a lost session, and CLOSED after the grace period of a shutdown. The handler keeps its
-   * slot until it returns. The messages of a batch share one signal.
+   * REVOKED after a revocation or a lost session, and CLOSED after the grace period of a shutdown. The handler keeps
+   * its slot until it returns. The messages of a batch share one signal.
    */
   readonly signal: AbortSignal;
 
@@ -234,7 +237,7 @@ export interface Message<T = any> {
   text(): string;
   /** Parses the body as JSON. Throws a SyntaxError if it is not JSON. */
   json(): T;
-  /** Acknowledges the message. Like retry() and reject(), it returns false if the message is already settled or revoked. */
+  /** Acknowledges the message. Like retry() and reject(), returns false if it is already settled or revoked. */
   ack(): boolean;
   /** Requests a new delivery, after `after` seconds or else after the queue's backoff. */
   retry(reason?: string, options?: { after?: number }): boolean;

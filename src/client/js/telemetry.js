@@ -31,14 +31,14 @@ class Tracing {
     return this.#inSpan("send", destination, options, context.active(), async (span, spanContext) => {
       const injected = {};
       if (links.length === 0) propagation.inject(spanContext, injected);
-      const hasContext = Object.keys(injected).length > 0;
-      const id = await action(hasContext ? { ...request, attributes: { ...request.attributes, ...injected } } : request);
+      const attributes = Object.keys(injected).length > 0 ? { ...request.attributes, ...injected } : request.attributes;
+      const id = await action({ ...request, attributes });
       span.setAttribute("messaging.message.id", id);
       return id;
     });
   }
 
-  /** Calls the handler in a span that links to each message's context. A single message's context is also the parent. */
+  /** Calls the handler in a span that links to each message's context. For one message, that is also the parent. */
   process(destination, messages, isBatch, action) {
     const { ROOT_CONTEXT, propagation, SpanKind } = this.#api;
     const links = messages.flatMap((message) => this.#linksTo(message.attributes));
