@@ -172,7 +172,7 @@ groups:
   - name: holdfast-queues
     rules:
       # The leader sets the gauge after 15 seconds of failures. The range covers a change of leader, after which the
-      # failures are counted anew.
+      # new leader counts the failures from zero.
       - alert: HoldfastDeliveriesFailing
         expr: max by (queue) (max_over_time(holdfast_queue_failing[2m])) == 1
         labels: {severity: critical}

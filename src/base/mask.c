@@ -1,13 +1,15 @@
 /* Masks ids and numbers in one pass over the words of a text. */
 #include "base/mask.h"
 
+#include "base/minmax.h"
 #include "base/uuid.h"
 
 #include <assert.h>
 #include <string.h>
 
-#define MASK          '#'
-#define HEX_MIN_BYTES 8
+#define MASK                 '#'
+#define HEX_MIN_BYTES        8
+#define EMAIL_USER_MAX_BYTES 64 /* The longest part before the "@" (RFC 5321). */
 
 static bool
 is_one_of(uint8_t c, const char *set)
@@ -65,7 +67,8 @@ is_id(struct slice word)
 static size_t
 email_size(struct slice text)
 {
-    size_t at = span(text, ".+-");
+    size_t at =
+        span(slice_of(text.data, min_u64(text.size, EMAIL_USER_MAX_BYTES)), ".+-");
     if (at == text.size || text.data[at] != '@')
         return 0;
     size_t size = at + 1 + span(skip(text, at + 1), ".-");

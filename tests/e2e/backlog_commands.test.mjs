@@ -38,8 +38,11 @@ test("the msg commands find, list, search and purge paged-out messages", async (
 
 test("the dlq commands find and redrive a subscription's paged-out dead letters", async () => {
   const ids = await t.publish(await t.pair("cms"), numbered(COUNT));
-  await t.consume("cms", COUNT, { ack: 0 });
+  await t.consume("cms", COUNT, { ack: 0, reason: "page 7 is missing" });
   await pagedOut("cms.dlq");
+  const groups = await t.json("dlq groups --queue cms");
+  assert.deepEqual([groups.scanned, groups.total, groups.top.map((g) => [g.text, g.count])], [COUNT, COUNT, [["page # is missing", COUNT]]]);
+  assert.deepEqual((await t.json("dlq list --queue cms --count 100 --filter", groups.top[0].filter)).messages.map((m) => m.id), ids);
   assert.deepEqual(await listed("dlq list --queue cms --count 100"), ids);
   const found = await t.ask(`msg inspect ${ids[41]}`);
   assert.deepEqual([found.queue, found.state], ["cms", "dead"]);

@@ -193,7 +193,7 @@ function calls() {
     ["msg history", [id, "--queue", "demo"], EXIT.notFound], ["msg purge", ["--queue", "demo", "--dry-run"]], ["dlq redrive", ["--all", "--queue", "demo", "--dry-run"]],
     ["dlq purge", ["--queue", "demo", "--yes"]], ["session list", ["--queue", "demo"]], ["session end", ["77", "--queue", "demo", "--yes"], EXIT.notFound],
     ["msg move", ["--queue", "second"]], ["task list"], ...["show", "watch", "cancel"].map((verb) => [`task ${verb}`, [id], EXIT.notFound]),
-    ["queue pause", ["second"]], ["queue resume", ["second"]],
+    ["dlq groups", demo], ["msg search", ["--state", "retrying", ...demo]], ["queue pause", ["second"]], ["queue resume", ["second"]],
     ["login list", ["--queue", "demo"]], ["login rotate", ["subscriber", "--queue", "second", "--yes"]], ["queue delete", ["second", "--yes"]],
     ["topic create", ["t"]], ["topic list"], ["topic show", ["t"]], ["topic set", ["t", "archive-days=1"]], ["subscription create", ["s", "--topic", "t"]],
     ["queue declare", ["demo"]], ["queue explain", ["demo"]], ["topic declare", ["t"]], ["subscription declare", ["s", "--topic", "t"]],
@@ -799,10 +799,10 @@ test("tables are truncated to the terminal's width, but not when redirected", { 
   const long = "a-queue-whose-name-is-long-enough-to-be-cut-somewhere";
   assert.equal(ctl(["queue", "create", long, ...node()]).status, 0);
   assert.ok(ctl(["queue", "list", ...node()]).stdout.includes(long));
-  const r = await onTerminal(["queue", "list", ...node()], 115, []);
+  const r = await onTerminal(["queue", "list", ...node()], 125, []);
   assert.equal(r.status, 0);
   const lines = r.out.trimEnd().split(/\r?\n/);
-  for (const line of lines) assert.ok([...line].length <= 115, `'${line}' has ${[...line].length} columns`);
+  for (const line of lines) assert.ok([...line].length <= 125, `'${line}' has ${[...line].length} columns`);
   assert.match(r.out, /a-queue-whose-\S*… /);
   assert.equal(ctl(["queue", "delete", long, "--yes", ...node()]).status, 0);
 });

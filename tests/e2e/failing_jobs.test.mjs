@@ -74,6 +74,14 @@ describe("failing handlers", { concurrency: true }, () => {
     assert.match(failing.text, /exceeded its visibility timeout/);
   });
 
+  test("ack timeouts are an outage", async (context) => {
+    await t.json("queue create hanging ack-timeout-secs=1");
+    await t.publish("hanging", Array(3).fill({ body: "hang" }));
+    startWorker(context, overWebSocket("hanging"));
+    const failing = await slowly(() => problem("hanging", "deliveries-failing").then((p) => p?.severity === "critical" && p));
+    assert.match(failing.text, /exceeded ack-timeout-secs/);
+  });
+
   test("one bad job is only a warning", async (context) => {
     await t.json("queue create quiet");
     await t.publish("quiet", badJobs(1));
@@ -128,6 +136,7 @@ describe("failing handlers", { concurrency: true }, () => {
     const { top, scanned, total } = await t.json("dlq groups --queue full");
     assert.deepEqual([scanned, total, ...top.map((g) => [g.reason, g.text, g.count])], [10, 10, ["nack", "RangeError: order # not found", 9], ["moved", undefined, 1]]);
     assert.deepEqual((await inspect("full")).reasons.top, top);
+    assert.match((await t.ctl("dlq groups --queue full")).out, /^ +9 {2}nack +RangeError: order # not found$/m);
     assert.match(top[0].example, /order \d not found/);
     assert.equal((await t.json("dlq list --queue full --filter", top[0].filter)).messages.length, 9);
     assert.equal((await t.json("dlq list --queue full --count 2 --filter", "text=RangeError: order # not found")).messages.length, 2);

@@ -1,4 +1,5 @@
-// A worker process whose handler throws for every job whose body begins with "bad". The only argument is a JSON object:
+// A worker process whose handler throws for every job whose body begins with "bad". Over WebSocket, it never
+// finishes a job whose body is "hang". The only argument is a JSON object:
 //
 //   { url, ca, login, nack }        consumes over WebSocket, and adds `nack` to the nack of a failed job.
 //   { url, key, queue, returns }    consumes over SQS in batches, and stops at the first failed job of a batch. If
@@ -23,6 +24,7 @@ async function consumeWebSocket({ url, ca, login, nack }) {
   await client.ask({ ...login, role: "subscriber", queuetype: "distribute", capacity: 100 });
   for (;;) {
     const { id, body } = await client.message(DAY_MS);
+    if (body === "hang") continue;
     try {
       handle(body);
       await client.ask({ id, ack: 1 });
