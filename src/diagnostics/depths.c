@@ -12,7 +12,13 @@
 
 #include <assert.h>
 
-enum series { SERIES_DEPTH, SERIES_DEAD, SERIES_OLDEST_SECS, SERIES_COUNT };
+enum series {
+    SERIES_DEPTH,
+    SERIES_DEAD,
+    SERIES_OLDEST_SECS,
+    SERIES_UNACKED_SECS,
+    SERIES_COUNT
+};
 
 struct queue_depths {
     struct tree_node in_depths;
@@ -91,6 +97,8 @@ depths_sample(struct depths *d, const struct state *s, uint64_t now_ms)
             [SERIES_DEAD] = dead_letters_count(s, q),
             [SERIES_OLDEST_SECS] =
                 sample_age_ms(backlog_first_ready_ms(q), now_ms) / 1000,
+            [SERIES_UNACKED_SECS] =
+                sample_age_ms(backlog_first_received_ms(q), now_ms) / 1000,
         };
         bool is_used = sample[SERIES_DEPTH] + sample[SERIES_DEAD] > 0;
         while (ring != NULL && ring->number < q->number)
@@ -122,7 +130,8 @@ depths_put_history(struct json_writer *w,
                    uint32_t step_count,
                    uint64_t now_ms)
 {
-    static const char *const names[SERIES_COUNT] = {"depth", "dead", "oldest_age_secs"};
+    static const char *const names[SERIES_COUNT] = {"depth", "dead", "oldest_age_secs",
+                                                    "unacked_age_secs"};
     const struct queue_depths *ring =
         ring_of(tree_find(&d->queues, &q->number, by_number_cb));
     uint64_t first = now_ms / DEPTHS_STEP_MS + 1 - step_count;

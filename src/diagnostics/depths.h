@@ -6,7 +6,7 @@
  * to the log. Each step of the history stores the highest values of its samples. A step
  * without a sample is reported as not measured. The history is lost at a restart.
  *
- * A queue needs about 3 KiB while it has had a message within the last hour, and no memory
+ * A queue needs about 4 KiB while it has had a message within the last hour, and no memory
  * otherwise. Core thread only. */
 #ifndef HF_DIAGNOSTICS_DEPTHS_H
 #define HF_DIAGNOSTICS_DEPTHS_H
