@@ -1,5 +1,6 @@
 // The access keys screen, with the dialogs that create, rotate and revoke a key.
-import { ApiError, runCommand, parseRules, self, storeKey } from "./api.js";
+import { ApiError, runCommand, parseRules, self } from "./api.js";
+import { storeKey } from "./credentials.js";
 import { h } from "./dom.js";
 import { date } from "./format.js";
 import {

@@ -1,8 +1,8 @@
-// The client for the admin API of the node that served this page (see holdfast-admin(7)). This module also stores the
-// signed-in access key and checks its permissions.
+// The client for the admin API of the node that served this page (see holdfast-admin(7)). This module also checks the
+// permissions of the signed-in access key.
+import { storedKey } from "./credentials.js";
 import { SECOND, sentence } from "./format.js";
 
-const STORED_KEY = "holdfast-key";
 const REQUEST_TIMEOUT = 15 * SECOND; // longer than a node waits for a reply from the leader
 
 export class ApiError extends Error {
@@ -23,17 +23,13 @@ export class ApiError extends Error {
 /** The signed-in access key as { id, allow }, or null. */
 export let self = null;
 
-// Session storage survives a reload and is cleared when the tab is closed.
-export const storedKey = () => sessionStorage.getItem(STORED_KEY);
-export const storeKey = (id, secret) => sessionStorage.setItem(STORED_KEY, `${id}:${secret}`);
-
-export function forgetKey() {
-  sessionStorage.removeItem(STORED_KEY);
-  self = null;
-}
-
 export async function loadPermissions(signal) {
   self = await runCommand("key/self", {}, signal);
+}
+
+/** Loads the permissions of a key that is not yet signed in. Throws an ApiError if the key is not valid. */
+export async function checkKey(id, secret) {
+  self = await runCommand("key/self", {}, undefined, `${id}:${secret}`);
 }
 
 /** Parses rules such as "orders*:publish,consume *:inspect" into a list of { pattern, permissions }. */
@@ -66,8 +62,8 @@ export const mayAdministerCluster = () => patternsWith(["admin"]).includes("*");
 
 // --- Requests ---
 
-async function request(path, options) {
-  const headers = { Authorization: `Bearer ${storedKey()}`, ...options.headers };
+async function request(path, options, key = storedKey()) {
+  const headers = { Authorization: `Bearer ${key}`, ...options.headers };
   const response = await fetch(`v1/${path}`, { ...options, headers, cache: "no-store" });
   if (response.ok) return response;
   const reply = await response.json().catch(() => ({}));
@@ -75,10 +71,15 @@ async function request(path, options) {
 }
 
 /** Runs an admin command, such as runCommand("queue/show", { name }), and returns its reply. Throws an ApiError. */
-export async function runCommand(command, fields = {}, signal = AbortSignal.timeout(REQUEST_TIMEOUT)) {
+export async function runCommand(
+  command,
+  fields = {},
+  signal = AbortSignal.timeout(REQUEST_TIMEOUT),
+  key = storedKey(),
+) {
   try {
     const headers = { "Content-Type": "application/json" };
-    const response = await request(command, { method: "POST", headers, body: JSON.stringify(fields), signal });
+    const response = await request(command, { method: "POST", headers, body: JSON.stringify(fields), signal }, key);
     return await response.json();
   } catch (error) {
     throw error instanceof ApiError ? error : new ApiError(0, "the node did not respond");

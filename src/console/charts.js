@@ -1,12 +1,12 @@
-// SVG charts. A history is { in, out, dead }. Each series has one value per minute, oldest first, and has null for
-// minutes without a measurement.
-import { h } from "./dom.js";
-import { number, rate } from "./format.js";
-import { draw } from "./screen.js";
+// Charts. uPlot draws the time charts. The sparklines and bars have no axes, so they are plain SVG.
+import { fillElement, h } from "./dom.js";
+import { MINUTE, SECOND, clock, duration, number, rate } from "./format.js";
+import uPlot from "./uPlot.esm.js";
 
-const MIN_GROWTH_RATIO = 1.06; // the ratio of in to out below which the difference counts as noise
-const MIN_SCALE = 1; // in messages per second, so that one test message does not fill the chart
-const MIN_MINUTES = 10;
+const HEIGHT = 150;
+const MIN_SPAN = 5 * MINUTE;
+const MIN_SPARKLINE_SCALE = 20; // in messages, so that a few messages in flight do not look like a backlog
+const COMPACT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 
 export const axis = (...labels) =>
   h(
@@ -36,112 +36,226 @@ export function bar(share, severity = "") {
   );
 }
 
-const peak = (history) => Math.max(...history.in, ...history.out, MIN_SCALE);
+/** Returns a small chart of a queue's depth history. Steps that were not measured are skipped. */
+export function sparkline({ depth }) {
+  const top = Math.max(...depth, MIN_SPARKLINE_SCALE);
+  const steps = [...depth.keys()].filter((step) => depth[step] !== null);
+  if (steps.length === 0) return null;
+  const line = `M${steps.map((step) => `${step} ${(1 - depth[step] / top).toFixed(3)}`).join("L")}`;
+  return drawing(
+    "spark",
+    depth.length - 1,
+    1,
+    h("path.unmeasured", { d: `M0 1H${steps[0]}` }),
+    h("path.area", { d: `${line}V1H${steps[0]}Z` }),
+    h("path.line", { d: line }),
+  );
+}
+
+// --- Time charts ---
+
+const cssValue = (name) => getComputedStyle(document.documentElement).getPropertyValue(name);
 
 /**
- * Draws the in and out rates as two lines. The gap is filled where in exceeds out, so a growing queue shows a wedge.
- * Dead letters are drawn as ticks in a strip below the lines, whose height is foot.
+ * A chart with a caption that shows the latest values, or the values at the cursor. The pointer and the arrow keys move
+ * the cursor. The element keeps its plot when the page is redrawn, and receives new data through `source`.
  */
-function flow(history, { width, height, foot }) {
-  const minutes = [...history.in.keys()].filter((minute) => history.in[minute] !== null);
-  if (minutes.length === 0) return [];
-  const top = peak(history);
-  const maxDead = Math.max(...history.dead);
-  const step = width / history.in.length;
-  const x = (minute) => ((minute + 0.5) * step).toFixed(1);
-  function points(values) {
-    const y = (minute) => (height * (1 - values[minute] / top)).toFixed(1);
-    // The first and last minutes are extended to their edges, so that a single measurement also forms a line.
-    const middles = minutes.map((minute) => `${x(minute)} ${y(minute)}`);
-    return [`${minutes[0] * step} ${y(minutes[0])}`, ...middles, `${width} ${y(minutes.at(-1))}`];
-  }
-  const line = (values) => `M${points(values).join("L")}`;
-  const upper = history.out.map((out, minute) =>
-    history.in[minute] > out * MIN_GROWTH_RATIO ? history.in[minute] : out,
-  );
-  const tick = (minute) =>
-    `M${x(minute)} ${height + foot}v${-foot * Math.max(0.15, (0.8 * history.dead[minute]) / maxDead)}`;
-  return [
-    h("path.unmeasured", { d: `M0 ${height}H${minutes[0] * step}` }),
-    h("path.gap", { d: `${line(upper)}L${points(history.out).reverse().join("L")}Z` }),
-    h("path.out", { d: line(history.out) }),
-    h("path.in", { d: line(history.in) }),
-    h("path.dead", {
-      d: minutes
-        .filter((minute) => history.dead[minute] > 0)
-        .map(tick)
-        .join(""),
-    }),
-  ];
-}
+class TimeChart extends HTMLElement {
+  #chart;
+  #plot = null;
+  #caption = h("div.caption");
+  #resizes = new ResizeObserver(() => this.#plot?.setSize({ width: this.clientWidth, height: HEIGHT }));
 
-export const sparkline = (history) =>
-  history && drawing("spark", 120, 26, flow(history, { width: 120, height: 19, foot: 7 }));
-
-/** Removes the leading minutes without measurements, so that a short history uses the full width. */
-function measuredPart(history) {
-  const length = Math.max(MIN_MINUTES, history.in.filter((value) => value !== null).length);
-  return { in: history.in.slice(-length), out: history.out.slice(-length), dead: history.dead.slice(-length) };
-}
-
-/** Returns a function that renders a history. The pointer or the arrow keys select the minute whose values appear. */
-export function rateChart() {
-  const box = { width: 600, height: 120, foot: 30 };
-  let chosen = null;
-
-  function choose(minute) {
-    chosen = minute;
-    draw();
+  /** source() returns the argument of timeChart(). It is a function because dom.js assigns only functions as properties. */
+  set source(source) {
+    if (!source) return;
+    this.#chart = source();
+    this.#plot?.setData(this.#data());
+    if (this.#plot) this.#drawCaption();
   }
 
-  function slider(last, valueText) {
-    return h("input", {
-      type: "range",
-      min: 0,
-      max: last,
-      value: last,
-      "aria-label": "Minute in the chart",
-      "aria-valuetext": valueText,
-      oninput: (event) => choose(Number(event.target.value)),
-      onpointermove: (event) => choose(Math.floor((event.offsetX / event.target.clientWidth) * (last + 1))),
-      onpointerleave: () => choose(null),
-      onblur: () => {
-        chosen = null;
+  connectedCallback() {
+    this.replaceChildren(this.#caption);
+    this.#plot = new uPlot(this.#options(), this.#data(), this);
+    this.#resizes.observe(this);
+    this.onkeydown = (event) => this.#moveCursor(event);
+    this.onblur = () => this.#plot?.setCursor({ left: -1, top: -1 });
+    this.#drawCaption();
+  }
+
+  disconnectedCallback() {
+    this.#resizes.disconnect();
+    this.#plot.destroy();
+    this.#plot = null;
+  }
+
+  #data() {
+    const { from, step, series } = this.#chart;
+    return [
+      series[0].values.map((_, index) => from + index * step),
+      ...series.map(({ values, isHidden }) => (isHidden ? values.map(() => null) : values)),
+    ];
+  }
+
+  #options() {
+    const { series, minScale, tick, increments } = this.#chart;
+    const axisStyle = {
+      stroke: () => cssValue("--soft"),
+      font: `11px ${cssValue("font-family")}`,
+      ticks: { show: false },
+      grid: { stroke: () => cssValue("--line"), width: 1 },
+    };
+    const line = ({ color, isFilled }) => ({
+      stroke: () => cssValue(color),
+      fill: isFilled ? () => `${cssValue(color)}22` : undefined,
+      width: 1.6,
+      // A measurement without neighbours would be invisible as a line, so it is drawn as a point.
+      points: {
+        show: false,
+        size: 4,
+        fill: () => cssValue(color),
+        filter: ({ data }, index) =>
+          [...data[index].keys()].filter((at) => data[index][at - 1] == null && data[index][at + 1] == null),
       },
     });
+    return {
+      width: this.clientWidth,
+      height: HEIGHT,
+      ms: 1,
+      padding: [8, 16, 0, 0],
+      legend: { show: false },
+      cursor: { y: false, drag: { x: false }, points: { show: false }, sync: { key: "time" } },
+      scales: {
+        x: { range: () => this.#chart.range },
+        y: { range: (_, min, max) => [0, 1.1 * Math.max(max, minScale)] },
+      },
+      axes: [
+        {
+          ...axisStyle,
+          grid: { show: false },
+          size: 24,
+          space: 70,
+          incrs: [1, 2, 5, 10, 15, 30].map((minutes) => minutes * MINUTE),
+          values: (_, times) => times.map((time) => clock(time).slice(0, "00:00".length)),
+        },
+        { ...axisStyle, size: 50, gap: 2, incrs: increments, values: (_, values) => values.map(tick) },
+      ],
+      series: [{}, ...series.map(line)],
+      hooks: { setCursor: [() => this.#drawCaption()] },
+    };
   }
 
-  return (fullHistory) => {
-    const history = measuredPart(fullHistory);
-    const last = history.in.length - 1;
-    const minute = Math.max(0, Math.min(chosen ?? last, last));
-    const x = ((minute + 0.5) / (last + 1)) * box.width;
-    const when = minute === last ? "This minute" : `${last - minute} min ago`;
-    const value = (series, format) => (history[series][minute] === null ? "–" : format(history[series][minute]));
-    const [inRate, outRate, deadCount] = [value("in", rate), value("out", rate), value("dead", number)];
-    return h(
-      "figure.chart",
+  #moveCursor(event) {
+    const direction = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
+    if (!direction) return;
+    event.preventDefault();
+    const [times] = this.#plot.data;
+    const index = (this.#plot.cursor.idx ?? times.length - 1) + direction;
+    if (times[index] >= this.#chart.range[0])
+      this.#plot.setCursor({ left: this.#plot.valToPos(times[index], "x"), top: 0 });
+  }
+
+  #drawCaption() {
+    const { title, from, step, series, format } = this.#chart;
+    const chosen = this.#plot?.cursor.idx;
+    const index = chosen ?? series[0].values.findLastIndex((value) => value !== null);
+    const key = ({ label, color, values }) =>
+      h("span.key", { "data-color": color }, `${label} `, h("b", values[index] == null ? "–" : format(values[index])));
+    fillElement(
+      this.#caption,
+      h("h2", title),
       h(
-        "figcaption",
-        h("span.when", when),
-        h("span.key.in", "In ", h("b", inRate), " /s"),
-        h("span.key.out", "Out ", h("b", outRate), " /s"),
-        h("span.key.dead", "Dead ", h("b", deadCount)),
+        "p",
+        { "aria-live": this.matches(":focus") && chosen != null && "polite" },
+        chosen != null && h("span.soft", clock(from + chosen * step)),
+        series.filter(({ isHidden }) => !isHidden).map(key),
       ),
-      h(
-        "div.plot",
-        drawing(
-          "rates",
-          box.width,
-          box.height + box.foot,
-          [0, box.height / 2, box.height].map((y) => h("line.grid", { x1: 0, x2: box.width, y1: y, y2: y })),
-          flow(history, box),
-          chosen !== null && h("line.here", { x1: x, x2: x, y1: 0, y2: box.height + box.foot }),
-        ),
-        h("span.top", { "aria-hidden": "true" }, `${rate(peak(history))} /s`),
-        slider(last, `${when}: ${inRate} in and ${outRate} out per second, ${deadCount} dead-lettered`),
-      ),
-      axis(`${last + 1} min ago`, history.in[0] === null && "Dotted: not measured", "now"),
     );
-  };
+  }
+}
+customElements.define("time-chart", TimeChart);
+
+/**
+ * Returns a time chart. Each series is { label, color, values, isFilled, isHidden }, where color names a CSS variable. The values
+ * start at the time `from` and are `step` apart, and null marks a step that was not measured. range is the visible time
+ * range. format() and tick() format a value for the caption and for the axis, whose ticks are one of `increments` apart.
+ * The axis reaches at least minScale.
+ */
+const timeChart = (chart) =>
+  h("time-chart", { source: () => chart, tabindex: 0, role: "group", "aria-label": `Chart: ${chart.title}` });
+
+const DECIMAL_INCREMENTS = Array.from({ length: 11 }, (_, power) => [1, 2, 5].map((n) => n * 10 ** power)).flat();
+const AGE_INCREMENTS_SECS = [
+  ...[5, 10, 30],
+  ...[1, 2, 5, 10, 30].map((minutes) => minutes * 60),
+  ...[1, 2, 6, 12].map((hours) => hours * 3600),
+  ...DECIMAL_INCREMENTS.map((days) => days * 86400),
+];
+
+function ageTick(secs) {
+  const [unitSecs, unit] = [
+    [86400, "d"],
+    [3600, "h"],
+    [60, "min"],
+    [1, "s"],
+  ].find(([size]) => secs % size === 0);
+  return secs === 0 ? "0" : `${secs / unitSecs} ${unit}`;
+}
+
+/** Returns the charts for the reply of "queue inspect". They omit the time before the first measurement. */
+export function queueCharts({ depth_history: depths, history: rates, delayed, at_ms, measured_since_ms }) {
+  const { from_ms: from, step_ms: step } = depths;
+  const to = from + (depths.depth.length - 1) * step;
+  const firstMeasured = depths.depth.findIndex((value) => value !== null);
+  const measuredFrom = firstMeasured < 0 ? to : from + firstMeasured * step;
+  const range = [Math.min(to - MIN_SPAN, measuredFrom), to];
+  const counts = { range, increments: DECIMAL_INCREMENTS, tick: COMPACT.format };
+  return h(
+    "div.charts",
+    timeChart({
+      ...counts,
+      title: "Depth",
+      from,
+      step,
+      minScale: 4,
+      format: number,
+      series: [
+        { label: "Unacknowledged", color: "--accent", values: depths.depth, isFilled: true },
+        { label: "Dead", color: "--critical", values: depths.dead },
+      ],
+    }),
+    timeChart({
+      title: "Oldest age",
+      from,
+      step,
+      range,
+      minScale: 20,
+      increments: AGE_INCREMENTS_SECS,
+      tick: ageTick,
+      format: (secs) => duration(secs * SECOND),
+      series: [
+        { label: "Ready for", color: "--accent", values: depths.oldest_age_secs, isFilled: true },
+        // This series reveals messages that are retried or stuck in flight. It is hidden while the queue has delayed
+        // messages, because their age is intended and can be so high that the other series becomes unreadable.
+        { label: "Unacknowledged for", color: "--ink", values: depths.unacked_age_secs, isHidden: delayed > 0 },
+      ],
+    }),
+    h(
+      "div",
+      timeChart({
+        ...counts,
+        title: "Messages per second",
+        from: (Math.floor(at_ms / MINUTE) + 1 - rates.in.length) * MINUTE,
+        step: MINUTE,
+        minScale: 2,
+        format: rate,
+        series: [
+          { label: "In", color: "--ink", values: rates.in },
+          { label: "Acknowledged", color: "--accent", values: rates.out, isFilled: true },
+        ],
+      }),
+      measured_since_ms > measuredFrom + MINUTE &&
+        h("small", `The current leader has measured the rates since ${clock(measured_since_ms)}.`),
+    ),
+  );
 }

@@ -1,28 +1,32 @@
 // The dialogs that create and delete queues, topics and subscriptions.
 import { runCommand } from "./api.js";
+import { connectionCode, loadPorts } from "./connect.js";
 import { h } from "./dom.js";
 import { route } from "./format.js";
 import { buttonRow, confirmAction, button, closeButton, copyButton, detailList, field, form } from "./parts.js";
 import { openDialog } from "./screen.js";
 
-function showLogins(created) {
+function showCreated(created) {
   const { queue: name, kind, logins } = created;
   openDialog({
     title: `Created ${name}`,
-    view: () => [
-      h("p", "Clients log in with these credentials. Copy the passwords now. They are shown only once."),
+    load: loadPorts,
+    view: (ports) => [
+      h("div", ports && connectionCode(name, kind, ports)),
+      h("h3", "Passwords for the base protocol"),
+      h("p.soft", "Clients with an access key do not need these passwords. They are shown only once."),
       detailList(Object.values(logins).map(({ username, password }) => [username, h("code", password)])),
       buttonRow(
-        copyButton("Copy as a login file", JSON.stringify(created), { class: "main", autofocus: true }),
+        h("a.main.button", { href: route(kind === "topic" ? "topic" : "queue", name) }, `Open the ${kind}`),
+        copyButton("Copy the passwords", JSON.stringify(created)),
         closeButton("Close"),
-        h("a", { href: route(kind === "topic" ? "topic" : "queue", name) }, `Open the ${kind}`),
       ),
     ],
   });
 }
 
 function openCreateDialog(kind, given = {}, moreFields = () => []) {
-  const create = async (values) => showLogins(await runCommand(`${kind}/create`, { ...given, ...values }));
+  const create = async (values) => showCreated(await runCommand(`${kind}/create`, { ...given, ...values }));
   const name = { name: "name", required: true, autofocus: true, maxlength: 120 };
   openDialog({
     title: `New ${kind}`,

@@ -1,5 +1,6 @@
 // The table of dead letters by reason, and the dialogs that confirm a retry or a deletion. A group consists of the dead
-// letters with the same reason, as reported by "queue inspect". An undefined group means all dead letters.
+// letters whose reasons are the same after the server has masked ids and numbers, as reported by "queue inspect". An
+// undefined group means all dead letters.
 import { runCommand, may } from "./api.js";
 import { bar } from "./charts.js";
 import { h } from "./dom.js";
@@ -13,7 +14,7 @@ const MAX_REDRIVE_COUNT = 1000; // the limit of "dlq redrive --count" for a subs
 
 const REASONS = {
   nack: "Rejected by a consumer",
-  attempts: "Delivery limit reached",
+  attempts: "Delivery or retry limit reached",
   moved: "Moved here by an administrator",
   damaged: "Corrupt on disk",
 };
@@ -25,10 +26,13 @@ export const reasonText = ({ reason, text }) => text || describeReason(reason);
 
 const groupKey = ({ reason, text }) => `${reason} ${text ?? ""}`;
 
-function groupNote({ reason, text, retried, retried_ms }) {
+function groupNote({ reason, text, example, retried, retried_ms }) {
   const retries =
     retried > 0 ? `${number(retried)} failed again after a retry ${ago(retried_ms)}.` : "Not retried yet.";
-  return h("small", text && `${describeReason(reason)}. `, retries);
+  return [
+    example && example !== text && h("small", `For example: ${example}`),
+    h("small", text && `${describeReason(reason)}. `, retries),
+  ];
 }
 
 function retryDialog(queue, group, total) {
@@ -54,7 +58,7 @@ function retryDialog(queue, group, total) {
       h(
         "li",
         `${count(offered, "message goes", "messages go")} back to the queue`,
-        queue.waiting > 0 && `, behind the ${number(queue.waiting)} already waiting`,
+        queue.waiting > 0 && `, behind the ${number(queue.waiting)} that are ready`,
         ".",
         isTask && " Messages that are dead-lettered before you start are included.",
       ),
@@ -129,11 +133,11 @@ function sampleNote({ top, scanned, total }) {
   );
 }
 
-/** Returns the dead letters section. showMessages(text) must list the dead letters that match the text. */
+/** Returns the dead letters section. showMessages(group) must list the dead letters of the group. */
 export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
   const mayAct = may(queue, "manage") && !isRetrying(tasks, queue);
   const reasonCell = (group) => [
-    h("button.link", { type: "button", onclick: () => showMessages(group.text ?? "") }, reasonText(group)),
+    h("button.link", { type: "button", onclick: () => showMessages(group) }, reasonText(group)),
     groupNote(group),
   ];
   const buttons = (group) =>

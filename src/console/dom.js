@@ -85,7 +85,8 @@ function morph(old, next) {
     morphAttributes(old, next);
     setHandlers(old, handlers.get(next));
     if (old.hasAttribute("data-steady") && old.matches(":hover, :focus-within")) keepOrder(old, next);
-    morphChildren(old, next);
+    // A custom element, such as a chart, manages its own children.
+    if (!customElements.get(old.localName)) morphChildren(old, next);
   }
 }
 
@@ -96,9 +97,9 @@ function keepOrder(old, next) {
   next.append(...[...next.children].sort((a, b) => positionOf(a) - positionOf(b)));
 }
 
-/**
- * Sets the children of the element with this id. Unchanged nodes remain, which preserves focus, selection and input.
- */
-export function fill(id, ...children) {
-  morphChildren(byId(id), h("div", children));
+/** Sets the children of an element. Unchanged nodes remain, which preserves focus, selection and input. */
+export function fillElement(element, ...children) {
+  morphChildren(element, h("div", children));
 }
+
+export const fill = (id, ...children) => fillElement(byId(id), children);

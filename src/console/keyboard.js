@@ -1,5 +1,5 @@
 // Keyboard shortcuts. The user can disable them, because single-letter shortcuts interfere with speech input.
-import { storedKey } from "./api.js";
+import { storedKey } from "./credentials.js";
 import { byId, h } from "./dom.js";
 import { route } from "./format.js";
 import { buttonRow, closeButton } from "./parts.js";

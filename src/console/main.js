@@ -1,14 +1,16 @@
 // The console's entry point. It maps URLs to screens and draws the header and the connection banner.
 import { accessScreen } from "./access.js";
-import { mayAdministerCluster, self, storedKey } from "./api.js";
+import { mayAdministerCluster, self } from "./api.js";
 import { auditScreen } from "./audit.js";
 import { connect, connection, disconnect, isLive } from "./connection.js";
+import { restoreKey, storedKey } from "./credentials.js";
 import { byId, fill, h } from "./dom.js";
 import { clock, route } from "./format.js";
 import { startKeyboard } from "./keyboard.js";
 import { messageScreen } from "./message.js";
-import { announceProblems, overviewScreen } from "./overview.js";
+import { overviewScreen } from "./overview.js";
 import { localButton, mark } from "./parts.js";
+import { announceProblems } from "./problems.js";
 import { queueScreen } from "./queue.js";
 import { queuesScreen } from "./queues.js";
 import { tasksScreen } from "./tasks.js";
@@ -88,6 +90,9 @@ connection.onchange = (before) => {
   drawFrame();
   refresh();
 };
+
+// A reload discards all data that was loaded with the previous key.
+await restoreKey(() => location.reload());
 
 addEventListener("hashchange", () => {
   navigate();

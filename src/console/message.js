@@ -3,11 +3,21 @@ import { ApiError, sendAdminRequest, runCommand, may } from "./api.js";
 import { describeReason, reasonText } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { clock, count, date, duration, route, size } from "./format.js";
+import { formatJson } from "./json.js";
 import { lastListed } from "./messages.js";
-import { confirmAction, button, copyButton, detailList, head, mainButton, mark, queueLink, section } from "./parts.js";
-import { action, showToast } from "./screen.js";
-
-const MAX_INDENT_GROWTH = 8; // the maximum factor by which indenting may enlarge a body
+import {
+  confirmAction,
+  button,
+  copyButton,
+  detailList,
+  head,
+  localButton,
+  mainButton,
+  mark,
+  queueLink,
+  section,
+} from "./parts.js";
+import { action, draw, showToast } from "./screen.js";
 
 const EVENTS = {
   received: "Published",
@@ -19,6 +29,7 @@ const EVENTS = {
 };
 
 const EVENT_REASONS = {
+  "ack-timeout": "The acknowledgement timeout expired",
   lease: "Through SQS or SMQ",
   "lease-over": "The visibility timeout expired",
   "link-end": "The consumer's AMQP link ended",
@@ -74,6 +85,11 @@ export function describeState(message) {
       return message.session
         ? `The message is in flight to session ${message.session}.`
         : `The message is in flight until ${clock(message.lease_until_ms)}.`;
+    case "retrying":
+      return [
+        mark("warn"),
+        ` The last delivery failed. The next attempt is in ${duration(message.ready_ms - message.at_ms)}.`,
+      ];
     case "delayed":
       return `The message is delayed for another ${duration(message.ready_ms - message.at_ms)}.`;
     case "gone":
@@ -104,17 +120,6 @@ export function messageHistory({ events, dropped }) {
     h("ol.history", events.map(step)),
     dropped > 0 && h("p.soft", `The history omits ${count(dropped, "intermediate event")}.`),
   ];
-}
-
-/** Indents a JSON body, unless that would change its content. For example, parsing rounds long numbers. */
-function indented(body) {
-  try {
-    const value = JSON.parse(body);
-    const text = JSON.stringify(value, null, 2);
-    return JSON.stringify(value) === body && text.length <= MAX_INDENT_GROWTH * body.length ? text : body;
-  } catch {
-    return body;
-  }
 }
 
 function attributes(message) {
@@ -177,11 +182,17 @@ function crumbs({ id, queue }) {
 }
 
 export function messageScreen(id, queue) {
-  let body;
+  let formatted; // The indented body, or null if the body is not JSON.
+  let showsRaw = false;
+
+  function toggleRaw() {
+    showsRaw = !showsRaw;
+    draw();
+  }
 
   function view(message) {
     const isText = message.encoding === "text";
-    body ??= isText ? indented(message.body) : message.body;
+    if (formatted === undefined) formatted = isText ? formatJson(message.body) : null;
     return [
       crumbs(message),
       head(h("h1.id", id), buttons(message), copyButton("Copy as JSON", JSON.stringify(message, null, 2))),
@@ -193,13 +204,16 @@ export function messageScreen(id, queue) {
           "div",
           section(
             "Body",
-            h(
-              "span.soft",
-              message.body_truncated && "Truncated from ",
-              size(message.body_bytes),
-              !isText && ", in base64",
-            ),
-            h("pre", { tabindex: 0, role: "region", "aria-label": "Body" }, body),
+            [
+              h(
+                "span.soft",
+                message.body_truncated && "Truncated from ",
+                size(message.body_bytes),
+                !isText && ", in base64",
+              ),
+              formatted && localButton(showsRaw ? "Show formatted" : "Show raw", toggleRaw, { class: "link accent" }),
+            ],
+            h("pre", { tabindex: 0, role: "region", "aria-label": "Body" }, (!showsRaw && formatted) || message.body),
           ),
           attributes(message),
         ),

@@ -8,14 +8,20 @@ import { refresh } from "./screen.js";
 
 const PAGE_SIZE = 12;
 
+function consumerName({ session }, { sessions }) {
+  if (!session) return "SQS or SMQ";
+  return sessions.find((consumer) => consumer.session === session)?.client_name ?? `Session ${session}`;
+}
+
 /** The message states. Each has the label of its tab and a column that is specific to that state. */
 const STATES = {
-  waiting: { label: "Waiting", title: "Key", cell: ({ key }) => key ?? amount(null) },
+  waiting: { label: "Ready", title: "Key", cell: ({ key }) => key ?? amount(null) },
   in_flight: {
     label: "In flight",
     title: "Consumer",
-    cell: ({ session }) => (session ? `Session ${session}` : "SQS or SMQ"),
+    cell: consumerName,
   },
+  retrying: { label: "Retrying", title: "Last error", cell: ({ text }) => text ?? amount(null) },
   delayed: { label: "Delayed", title: "Due", cell: ({ ready_ms }) => date(ready_ms) },
   dead: { label: "Dead", title: "Reason", cell: reasonText },
 };
@@ -32,7 +38,8 @@ const published = ({ received_ms: time }) => (now() - time < DAY ? clock(time) :
 const isHoveredOrFocused = () => document.querySelector("#messages tbody:is(:hover, :focus-within)") !== null;
 
 export function messageList(name) {
-  // The query is { state, match, starts }. starts holds the "after" cursor of every page except the first.
+  // The query is { state, match, group, starts }. group optionally selects the dead letters with one reason, and starts
+  // holds the "after" cursor of every page except the first.
   let query = null;
   let page = null;
 
@@ -42,13 +49,19 @@ export function messageList(name) {
   }
 
   async function load(queue) {
-    query ??= { state: Object.keys(STATES).find((state) => queue[state] > 0) ?? "waiting", match: "", starts: [] };
+    // Retrying messages are shown first, because their errors explain an incident.
+    query ??= {
+      state: ["retrying", ...Object.keys(STATES)].find((state) => queue[state] > 0) ?? "waiting",
+      match: "",
+      starts: [],
+    };
     const requested = query;
-    const { state, match, starts } = requested;
+    const { state, match, group, starts } = requested;
     const reply = await runCommand("msg/search", {
       queue: name,
       state,
       match: match || undefined,
+      filter: group?.filter,
       count: PAGE_SIZE,
       after: starts.at(-1),
     });
@@ -58,18 +71,18 @@ export function messageList(name) {
     return page;
   }
 
-  function showDead(match) {
-    change({ state: "dead", match });
+  function showDead(group) {
+    change({ state: "dead", match: "", group: group.filter && group });
     byId("messages").focus();
   }
 
-  function view(queue, { messages, next, scanned, query: { state, match, starts } }) {
+  function view(queue, { messages, next, scanned, query: { state, match, group, starts } }) {
     const tab = (which) =>
-      button(`${STATES[which].label} ${number(queue[which])}`, () => change({ state: which }), {
+      button(`${STATES[which].label} ${number(queue[which])}`, () => change({ state: which, group: null }), {
         class: null,
         "aria-pressed": String(which === state),
       });
-    const condition = match ? "match" : `are ${STATES[state].label.toLowerCase()}`;
+    const condition = match || group ? "match" : `are ${STATES[state].label.toLowerCase()}`;
     const none = `${starts.length > 0 ? "No more messages" : "No messages"} ${condition}.`;
     return h(
       "section",
@@ -84,11 +97,17 @@ export function messageList(name) {
         Object.keys(STATES).map(tab),
         filterField("Id, key, reason or text", query.match, (text) => change({ match: text })),
       ),
+      group &&
+        h(
+          "p.soft.quick",
+          `Only the reason "${reasonText(group)}".`,
+          button("Show all reasons", () => change({ group: null }), { class: "link accent" }),
+        ),
       table({
         label: "Messages",
         columns: [
           { title: "Published", kind: "time", cell: published },
-          { ...STATES[state], kind: "cut mid" },
+          { title: STATES[state].title, kind: "cut mid", cell: (message) => STATES[state].cell(message, queue) },
           { title: "Body", kind: "cut body", cell: preview },
           { title: "Deliveries", kind: "n", cell: (message) => amount(message.deliveries) },
         ],

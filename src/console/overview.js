@@ -1,64 +1,20 @@
 // The overview screen, which shows current problems with suggested actions, followed by tasks, queues and nodes.
-import { may } from "./api.js";
 import { actor, describeAction } from "./audit.js";
 import { axis } from "./charts.js";
 import { connection, isLive } from "./connection.js";
-import { retryHandler } from "./dead-letters.js";
 import { h } from "./dom.js";
-import { DAY, MINUTE, SECOND, ago, count, duration, now, number, rate, route, size } from "./format.js";
-import { mainButton, mark, section } from "./parts.js";
+import { DAY, MINUTE, SECOND, ago, count, duration, number, rate, route, size } from "./format.js";
+import { mark, section } from "./parts.js";
+import { problemList } from "./problems.js";
 import { noQueues, queueTable } from "./queues.js";
-import { isRecent, isRetrying, taskList } from "./tasks.js";
-import { showToast } from "./screen.js";
+import { isRecent, taskList } from "./tasks.js";
 
-const problemKey = ({ kind, queue, node }) => `${kind} ${queue ?? node}`;
-const subjectOf = ({ queue, node }) => queue ?? (node ? `Node ${node}` : "Cluster");
-
-let announced = null;
-
-/** Announces a new severe problem in a toast, which appears on every screen and is read by screen readers. */
-export function announceProblems({ problems }) {
-  const critical = problems.filter(({ severity }) => severity === "critical");
-  const fresh = announced && critical.find((problem) => !announced.includes(problemKey(problem)));
-  if (fresh) showToast(`${subjectOf(fresh)}: ${fresh.text}`);
-  announced = critical.map(problemKey);
-}
-
-function problemItem(problem, { problems, queues, tasks }) {
-  const { kind, queue } = problem;
-  const dead = kind === "dead-letters" && queues.find((row) => row.queue === queue)?.dead;
-  const canRetry = dead > 0 && may(queue, "manage") && !isRetrying(tasks, queue);
-  const isNewAdvice = problem === problems.find(({ cause, next }) => cause === problem.cause && next === problem.next);
-  const subject = queue ? h("a.row", { href: route("queue", queue) }, queue) : h("b", subjectOf(problem));
-  return h(
-    "li",
-    { "data-key": problemKey(problem) },
-    mark(problem.severity),
-    h(
-      "div",
-      h("p", subject, ": ", problem.text),
-      h("p.soft", `For ${duration(now() - problem.since_ms)}. `, isNewAdvice && `${problem.cause} ${problem.next}`),
-    ),
-    canRetry && mainButton(`Retry ${number(dead)}`, retryHandler(queue)),
-  );
-}
-
-function healthSummary(overview) {
-  const { problems, problem_count: all, total } = overview;
-  if (all > 0) {
-    return h(
-      "div",
-      h("h1", `${count(all, "problem needs", "problems need")} attention`),
-      h(
-        "ul.problems",
-        { "data-steady": true },
-        problems.map((problem) => problemItem(problem, overview)),
-      ),
-      all > problems.length && h("p.empty", `Only the ${problems.length} most severe problems are shown.`),
-    );
-  }
+function healthSummary(overview, problems) {
+  const { problem_count: all, total } = overview;
+  if (all > 0)
+    return h("div", h("h1", `${count(all, "problem needs", "problems need")} attention`), problems(overview));
   const traffic = total.out > 0 ? `${rate(total.out)} messages per second pass through` : "There is no traffic in";
-  const summary = `${traffic} ${count(total.queues, "queue")}, and ${count(total.waiting, "message is waiting", "messages are waiting")}.`;
+  const summary = `${traffic} ${count(total.queues, "queue")}, and ${count(total.waiting, "message is ready", "messages are ready")}.`;
   return h(
     "div",
     h("h1", isLive() ? "No problems" : "No problems at the last update"),
@@ -76,7 +32,7 @@ function nodeItem(node) {
   const lag = node.lag_ms >= 2 * SECOND ? `${duration(node.lag_ms)} behind` : "up to date";
   return h(
     "div.node",
-    { "data-key": node.id },
+    { "data-key": node.id, class: !isReachable(node) && node.severity && "down" },
     h(
       "p",
       node.severity && mark(node.severity),
@@ -102,7 +58,8 @@ function redundancy(nodes) {
 }
 
 export function overviewScreen() {
-  const queues = queueTable();
+  const queues = queueTable({ isBrief: true });
+  const problems = problemList();
 
   function view() {
     const { overview } = connection;
@@ -111,10 +68,10 @@ export function overviewScreen() {
     const eventItem = (event) =>
       h("li", h("b", actor(event)), ` ${describeAction(event)}`, h("small", ago(event.at_ms)));
     return h(
-      "div.split",
+      "div.split.overview",
       h(
         "div",
-        healthSummary(overview),
+        healthSummary(overview, problems),
         tasks.length > 0 && section("Tasks", h("a", { href: route("tasks") }, "All tasks"), taskList(tasks)),
         total.queues === 0 ? noQueues() : section("Queues", h("span.soft", queues.order()), queues.view(overview)),
       ),

@@ -1,68 +1,20 @@
-// The screen for one queue or subscription: problems, rates, dead letters, messages, consumers and settings.
+// The screen for one queue or subscription: problems, charts, dead letters, messages, consumers and settings.
 import { runCommand, may, maySee } from "./api.js";
-import { bar, rateChart } from "./charts.js";
+import { bar, queueCharts } from "./charts.js";
+import { connectionCode, loadPorts, openConnectDialog } from "./connect.js";
+import { consumerTable } from "./consumers.js";
 import { deleteButton } from "./create.js";
 import { deadLetterQueue, deadLetters } from "./dead-letters.js";
 import { h } from "./dom.js";
-import { capitalize, count, duration, now, number, route } from "./format.js";
+import { capitalize, count, number, route } from "./format.js";
 import { messageList } from "./messages.js";
-import { amount, confirmAction, button, head, mark, section, table } from "./parts.js";
-import { bytes, oldest } from "./queues.js";
+import { amount, confirmAction, button, head, localButton, mainButton, mark, section } from "./parts.js";
+import { badges, bytes, oldest } from "./queues.js";
 import { openReplayDialog } from "./replay.js";
+import { action, showToast } from "./screen.js";
 import { isRecent, taskList } from "./tasks.js";
 import { settingsList } from "./settings.js";
 import { openTestMessageDialog } from "./test-message.js";
-
-const PROTOCOLS = { websocket: "WebSocket", amqp: "AMQP" };
-
-function confirmEndSession(queue, { session, in_flight }) {
-  confirmAction({
-    title: `End session ${session}?`,
-    text: "The connection is closed, and its in-flight messages are delivered to other consumers.",
-    verb: `End it and requeue ${number(in_flight)}`,
-    async work() {
-      await runCommand("session/end", { queue, id: session });
-      return `Session ${session} has ended.`;
-    },
-  });
-}
-
-function sessionName({ session, state, protocol, since_ms, until_ms }) {
-  const note =
-    state === "saved"
-      ? h("small.warn", `Disconnected, expires in ${duration(until_ms - now())}`)
-      : h("small", `${PROTOCOLS[protocol]}, for ${duration(now() - since_ms)}`);
-  return [`Session ${session}`, note];
-}
-
-function consumers({ queue, sessions, session_count, consumers: connected, leases, polls }) {
-  const isPolled = leases.count > 0 || polls > 0;
-  const endButton = (row) =>
-    button("End", () => confirmEndSession(queue, row), { "aria-label": `End session ${row.session}` });
-  return section(
-    "Consumers",
-    h("span.soft", `${number(connected)} connected`),
-    table({
-      label: "Consumers",
-      columns: [
-        { title: "Consumer", kind: "name", cell: sessionName },
-        { title: "In flight", kind: "n", cell: ({ in_flight, capacity }) => `${number(in_flight)} of ${number(capacity)}` },
-        {
-          title: "Oldest",
-          kind: "n",
-          cell: ({ longest_age_ms: age }) => (age == null ? amount(null) : duration(age)),
-        },
-        may(queue, "manage") && { kind: "do", cell: endButton },
-      ],
-      rows: sessions,
-      key: (row) => row.session,
-      empty: "No consumers are connected.",
-    }),
-    session_count > sessions.length && h("p.empty", `And ${number(session_count - sessions.length)} more.`),
-    isPolled &&
-      h("p.empty", `SQS and SMQ: ${count(leases.count, "message")} in flight, ${count(polls, "request")} waiting.`),
-  );
-}
 
 function busiestKeys(keys) {
   if (!keys?.top.some(({ key }) => key)) return null;
@@ -73,6 +25,53 @@ function busiestKeys(keys) {
     keys.scanned < keys.total && h("span.soft", `Among the oldest ${number(keys.scanned)} in memory`),
     h("ul.shares", keys.top.map(item)),
   );
+}
+
+const messageCount = (queue) => queue.waiting + queue.in_flight + queue.retrying + queue.delayed + queue.dead;
+
+/** Returns true if the queue has no consumer and has had no message for as long as its history reaches. */
+const isUnused = (queue) =>
+  messageCount(queue) + queue.session_count + queue.polls === 0 &&
+  ![...queue.history.in, ...queue.depth_history.depth, ...queue.depth_history.dead].some(Boolean);
+
+function pauseButton({ queue: name, paused }) {
+  const resume = action(async () => {
+    await runCommand("queue/resume", { name });
+    showToast(`Resumed ${name}.`);
+  });
+  const confirmation = {
+    title: `Pause ${name}?`,
+    text: "Consumers receive no more messages until you resume the queue. Publishes are still accepted, and consumers can finish their in-flight messages.",
+    verb: "Pause",
+    async work() {
+      await runCommand("queue/pause", { name });
+      return `${name} is paused.`;
+    },
+  };
+  return paused ? mainButton("Resume", resume) : button("Pause", () => confirmAction(confirmation));
+}
+
+function purgeHandler({ queue, paged_messages }) {
+  return action(async () => {
+    const { purged: total } = await runCommand("msg/purge", { queue, "dry-run": true });
+    if (total === 0) return showToast("There are no ready, retrying or delayed messages to delete.");
+    // A count protects messages that arrive after the dialog has opened. With a count, however, the server must read
+    // every paged-out message instead of deleting whole files.
+    const limit = paged_messages > 0 ? undefined : total;
+    confirmAction({
+      title: `Delete ${count(total, "message")} from ${queue}?`,
+      text: [
+        "This deletes the ready, retrying and delayed messages",
+        !limit && ", including any that arrive before you confirm",
+        ". In-flight messages and dead letters remain. This cannot be undone.",
+      ],
+      verb: `Delete ${number(total)}`,
+      async work() {
+        const { purged } = await runCommand("msg/purge", { queue, count: limit });
+        return `Deleted ${number(purged)}.`;
+      },
+    });
+  });
 }
 
 function summary(queue) {
@@ -86,8 +85,9 @@ function summary(queue) {
     h("div", queue.problems.map(problem)),
     h(
       "dl.figures",
-      figure("Waiting", amount(queue.waiting)),
+      figure("Ready", amount(queue.waiting)),
       figure("In flight", amount(queue.in_flight)),
+      figure("Retrying", amount(queue.retrying, "warn")),
       figure("Delayed", amount(queue.delayed)),
       figure("Dead", amount(queue.dead, queue.severity)),
       figure("Oldest", oldest(queue)),
@@ -100,7 +100,7 @@ function summary(queue) {
 }
 
 export function queueScreen(name) {
-  const chart = rateChart();
+  let ports;
   const messages = messageList(name);
   const settings = settingsList(name);
 
@@ -108,29 +108,35 @@ export function queueScreen(name) {
     const queue = await runCommand("queue/inspect", { name });
     const targetName = queue.settings.find((setting) => setting.name === "dead-letter-queue")?.value;
     const target = targetName && maySee(targetName) && (await runCommand("queue/inspect", { name: targetName }));
+    if (isUnused(queue)) ports ??= await loadPorts();
     // The server omits the message keys if the access key has no permission to read messages.
     return { queue, targetName, target, page: queue.keys && (await messages.load(queue)) };
   }
 
   function view({ queue, targetName, target, page }) {
     const tasks = queue.tasks.filter(isRecent);
-    const all = queue.waiting + queue.in_flight + queue.delayed + queue.dead;
+    const all = messageCount(queue);
     const maySend = queue.kind === "queue" && may(name, "publish");
     // A user who can view the topic starts replays from the topic screen, which shows the archive.
     const mayReplay = queue.topic && !maySee(queue.topic) && queue.state !== "paused" && may(name, "manage");
     const mayDelete = queue.kind !== "dlq" && (may(name, "admin") || (queue.topic && may(queue.topic, "admin")));
     return [
       head(
-        h("h1", name),
+        h("div.title", h("h1", name), badges(queue)),
+        localButton("Connect", () => openConnectDialog(name, queue.kind)),
         maySend && button("Send a test message", () => openTestMessageDialog(name)),
         mayReplay && button("Replay", () => openReplayDialog(name)),
+        may(name, "manage") && [pauseButton(queue), button("Purge", purgeHandler(queue))],
       ),
       summary(queue),
+      isUnused(queue)
+        ? section("Connect a client", null, h("div.column", connectionCode(name, queue.kind, ports)))
+        : queueCharts(queue),
       h(
         "div.split",
         h(
           "div",
-          chart(queue.history),
+          consumerTable(queue),
           tasks.length > 0 && section("Tasks", null, taskList(tasks)),
           queue.reasons?.top.length > 0 && deadLetters(queue, messages.showDead),
           targetName && deadLetterQueue(targetName, target),
@@ -140,7 +146,6 @@ export function queueScreen(name) {
         ),
         h(
           "div.side",
-          consumers(queue),
           busiestKeys(queue.keys),
           settings(queue),
           mayDelete && deleteButton(queue.kind, name, count(all, "message")),

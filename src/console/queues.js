@@ -13,20 +13,40 @@ export const oldest = (queue) => (queue.waiting > 0 ? duration(queue.oldest_age_
 export const bytes = (value) => (value > 0 ? size(value) : amount(null));
 const perSecond = (value) => (value > 0 ? rate(value) : amount(value));
 
+/** Returns true if a queue delivers nothing, or if a subscription takes no messages from its topic. */
+const isPaused = ({ paused, state }) => paused || state === "paused";
+
+/** Returns the labels that follow a queue's name. */
+export const badges = (queue) => [
+  queue.kind === "subscription" &&
+    h("span.badge", { title: `A subscription of the topic ${queue.topic}` }, "Subscription"),
+  isPaused(queue) && h("span.badge.paused", "Paused"),
+];
+
+function nameCell(queue) {
+  const link = h("a.row", { href: route("queue", queue.queue) }, queue.queue);
+  return h("div.marked", mark(queue.severity), h("div", link, " ", badges(queue)));
+}
+
+/** Returns the number of consumers. SQS and SMQ consumers count while they wait for messages. */
+function consumerCount({ consumers, polls, waiting, in_flight }) {
+  if (consumers == null) return amount(null);
+  return consumers + polls + in_flight === 0 && waiting > 0 ? h("span.warn", "0") : amount(consumers + polls);
+}
+
+// The overview omits the columns that have isDetail.
 const COLUMNS = [
-  {
-    title: "Queue",
-    field: "queue",
-    kind: "name",
-    cell: ({ queue, severity }) => h("div.marked", mark(severity), h("a.row", { href: route("queue", queue) }, queue)),
-  },
-  { title: "Waiting", field: "waiting", kind: "n", cell: (queue) => amount(queue.waiting) },
+  { title: "Queue", field: "queue", kind: "name", cell: nameCell },
+  { title: "Ready", field: "waiting", kind: "n", cell: (queue) => amount(queue.waiting) },
   { title: "In flight", field: "in_flight", kind: "n mid", cell: (queue) => amount(queue.in_flight) },
+  { title: "Retrying", field: "retrying", kind: "n", cell: (queue) => amount(queue.retrying, "warn") },
+  { title: "Delayed", field: "delayed", kind: "n mid", cell: (queue) => amount(queue.delayed) },
   { title: "Dead", field: "dead", kind: "n", cell: (queue) => amount(queue.dead, queue.severity) },
-  { title: "Oldest", field: "oldest_age_ms", kind: "n", cell: oldest },
-  { title: "On disk", field: "disk_bytes", kind: "n mid", cell: (queue) => bytes(queue.disk_bytes) },
-  { title: "Last 20 minutes", kind: "flow mid", cell: (queue) => sparkline(queue.history) },
-  { title: "In /s", field: "in", kind: "n wide", cell: (queue) => perSecond(queue.in) },
+  { title: "Consumers", field: "consumers", kind: "n mid", cell: consumerCount },
+  { title: "Oldest", field: "oldest_age_ms", kind: "n mid", cell: oldest },
+  { title: "Depth, 15 min", kind: "flow wide", cell: (queue) => sparkline(queue.depth_history) },
+  { title: "On disk", field: "disk_bytes", kind: "n wide", isDetail: true, cell: (queue) => bytes(queue.disk_bytes) },
+  { title: "In /s", field: "in", kind: "n wide", isDetail: true, cell: (queue) => perSecond(queue.in) },
   { title: "Out /s", field: "out", kind: "n wide", cell: (queue) => perSecond(queue.out) },
 ];
 
@@ -34,7 +54,7 @@ const COLUMNS = [
  * Returns a table for the queues of an overview. Clicking a column title sorts by that column, and clicking it again
  * restores the order by severity.
  */
-export function queueTable() {
+export function queueTable({ isBrief = false } = {}) {
   let sortedBy = null;
 
   function sortable(column) {
@@ -57,7 +77,7 @@ export function queueTable() {
     view: ({ queues, rest }) => [
       table({
         label: "Queues",
-        columns: COLUMNS.map(sortable),
+        columns: COLUMNS.filter((column) => !(isBrief && column.isDetail)).map(sortable),
         rows: sortedBy ? [...queues].sort(compare) : queues,
         key: (row) => row.queue,
         empty: "No queue name matches the filter.",
@@ -65,7 +85,7 @@ export function queueTable() {
       rest.queues > 0 &&
         h(
           "p.empty",
-          `Not listed: ${count(rest.queues, "more queue")}, with ${number(rest.waiting)} waiting and ${number(rest.dead)} dead. Find them by name.`,
+          `Not listed: ${count(rest.queues, "more queue")}, with ${number(rest.waiting)} ready and ${number(rest.dead)} dead. Find them by name.`,
         ),
     ],
   };

@@ -1,18 +1,19 @@
-// The settings of a queue. The most important settings are shown with help text, and the others on request.
+// The settings of a queue. The most important settings are always shown, and the others on request.
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
 import { number } from "./format.js";
 import { button, field, form, localButton, section } from "./parts.js";
 import { closeDialog, draw, openDialog, showToast } from "./screen.js";
 
-const HELP = {
-  "max-messages": "Maximum number of messages in the queue",
-  "max-deliveries": "Maximum deliveries per message (0: unlimited)",
-  "retry-delay-secs": "Delay before a requeued message is redelivered",
-  "retention-secs": "How long messages are retained (0: forever)",
-  "dlq-retention-secs": "How long dead letters are retained (0: forever)",
-  "key-mode": "How message keys affect delivery",
-};
+/** The settings that are always shown. The server supplies the explanation of every setting. */
+const MAIN_SETTINGS = [
+  "max-retries",
+  "max-deliveries",
+  "retry-delay-secs",
+  "ack-timeout-secs",
+  "max-messages",
+  "key-mode",
+];
 
 /** Returns the text for a setting's current value, or for another value of that setting. */
 function shown(setting, value = setting.value) {
@@ -56,7 +57,7 @@ function openSettingDialog(queue, setting) {
   openDialog({
     title: `Change ${name} of ${queue}`,
     view: () => [
-      h("p", HELP[name] && `${HELP[name]}. `, "The change takes effect immediately."),
+      h("p", setting.help, " The change takes effect immediately."),
       form("Save", save, valueField(setting)),
     ],
   });
@@ -77,16 +78,19 @@ export function settingsList(queue) {
     return h(
       "li.setting",
       { "data-key": name },
-      h("span", name, h("small", HELP[name])),
+      h("span", name),
       setting.may_set
         ? button(shown(setting), change, { "aria-label": `Change ${name}, now ${shown(setting)}` })
         : h("b", shown(setting)),
+      h("small", setting.help),
     );
   }
 
   return ({ settings }) => {
-    const first = settings.filter(({ name }) => HELP[name]);
-    const others = settings.filter(({ name }) => !HELP[name]).sort((a, b) => a.name.localeCompare(b.name));
+    const first = MAIN_SETTINGS.flatMap((main) => settings.filter(({ name }) => name === main));
+    const others = settings
+      .filter(({ name }) => !MAIN_SETTINGS.includes(name))
+      .sort((a, b) => a.name.localeCompare(b.name));
     return section(
       "Settings",
       localButton(showsAll ? "Show fewer" : `Show all ${settings.length}`, toggle, {

@@ -1,6 +1,7 @@
 // The sign-in screen, the account dialog and sign-out.
-import { forgetKey, loadPermissions, maySomewhere, self, storeKey } from "./api.js";
+import { checkKey, maySomewhere, self } from "./api.js";
 import { ruleList } from "./access.js";
+import { forgetKey, storeKey } from "./credentials.js";
 import { h } from "./dom.js";
 import { buttonRow, closeButton, field, localButton, section } from "./parts.js";
 import { draw, openDialog } from "./screen.js";
@@ -11,15 +12,15 @@ const WRONG_KEY = "The key id or secret is incorrect.";
 /** Signs in. Returns an error message, or null on success. */
 async function tryKey(id, secret) {
   if (!/^[\w-]+$/.test(id + secret)) return WRONG_KEY;
-  storeKey(id, secret);
   try {
-    await loadPermissions();
+    await checkKey(id, secret);
   } catch (error) {
     return error.status === 401 ? WRONG_KEY : error.message;
   }
-  return maySomewhere("inspect", "manage", "admin")
-    ? null
-    : "This key cannot use the console. It needs the inspect, manage or admin permission.";
+  if (!maySomewhere("inspect", "manage", "admin"))
+    return "This key cannot use the console. It needs the inspect, manage or admin permission.";
+  storeKey(id, secret);
+  return null;
 }
 
 export function signInScreen(onSignedIn) {
@@ -31,7 +32,6 @@ export function signInScreen(onSignedIn) {
     const { key, secret } = event.target.elements;
     failure = await tryKey(key.value.trim(), secret.value.trim());
     if (!failure) return onSignedIn();
-    forgetKey();
     draw();
   }
 
@@ -39,7 +39,7 @@ export function signInScreen(onSignedIn) {
     h(
       "div.sign-in",
       h("h1", "Sign in"),
-      h("p.lead", "Enter an access key. It is stored for this tab only."),
+      h("p.lead", "Enter an access key. You stay signed in until you sign out or close the last tab."),
       h(
         "form",
         { onsubmit: submit },
@@ -62,7 +62,7 @@ export function signInScreen(onSignedIn) {
   return { title: "Sign in", isPublic: true, view };
 }
 
-/** Signs out and reloads the page, which discards all data that was loaded with the key. */
+/** Signs out in all tabs and reloads the page, which discards all data that was loaded with the key. */
 export function signOut(reason) {
   forgetKey();
   if (reason) sessionStorage.setItem(STORED_REASON, reason);

@@ -1,10 +1,22 @@
 // The list of topics, and the screen for one topic with its subscriptions and archive.
 import { runCommand, may, maySomewhere } from "./api.js";
+import { openConnectDialog } from "./connect.js";
 import { connection } from "./connection.js";
 import { openNewSubscriptionDialog, openNewTopicDialog, deleteButton } from "./create.js";
 import { h } from "./dom.js";
 import { capitalize, count, number, rate, route, size } from "./format.js";
-import { amount, confirmAction, button, head, mainButton, mark, queueLink, section, table } from "./parts.js";
+import {
+  amount,
+  confirmAction,
+  button,
+  head,
+  localButton,
+  mainButton,
+  mark,
+  queueLink,
+  section,
+  table,
+} from "./parts.js";
 import { archiveChart, openReplayDialog } from "./replay.js";
 import { isRecent, taskList } from "./tasks.js";
 import { action, showToast } from "./screen.js";
@@ -82,7 +94,8 @@ function subscriptions(topic) {
       label: "Subscriptions",
       columns: [
         { title: "Subscription", kind: "name", cell: subscriptionName },
-        { title: "Waiting", kind: "n", cell: (row) => amount(row.waiting) },
+        { title: "Ready", kind: "n", cell: (row) => amount(row.waiting) },
+        { title: "Retrying", kind: "n mid", cell: (row) => amount(row.retrying, "warn") },
         { title: "Dead", kind: "n mid", cell: (row) => amount(row.dead, row.severity) },
         { title: "Consumers", kind: "n mid", cell: (row) => amount(row.consumers) },
         { kind: "do", cell: buttons },
@@ -106,6 +119,7 @@ export function topicScreen(name) {
       "div.column",
       head(
         h("h1", name),
+        localButton("Connect", () => openConnectDialog(name, "topic")),
         may(name, "publish") && button("Send a test message", () => openTestMessageDialog(name, { isTopic: true })),
       ),
       h(

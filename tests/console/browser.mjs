@@ -56,16 +56,28 @@ export class Tab {
       reducedMotion: "reduce",
     });
     context.setDefaultTimeout(WAIT_MS);
-    tab.page = await context.newPage();
-    tab.dialog = tab.page.getByRole("dialog");
-    tab.page.on("pageerror", (error) => tab.errors.push(error.stack));
-    tab.page.on("console", (message) => {
+    await tab.#load(context, url);
+    return tab;
+  }
+
+  /** Opens another tab of the same browser profile. Its errors are added to those of this tab. */
+  async openSibling(url) {
+    const tab = new Tab();
+    tab.errors = this.errors;
+    await tab.#load(this.page.context(), url);
+    return tab;
+  }
+
+  async #load(context, url) {
+    this.page = await context.newPage();
+    this.dialog = this.page.getByRole("dialog");
+    this.page.on("pageerror", (error) => this.errors.push(error.stack));
+    this.page.on("console", (message) => {
       // The browser logs every failed API request as an error. The console handles those, so they are ignored.
       const isOfApi = message.text().startsWith("Failed to load resource") && message.location().url.includes("/v1/");
-      if (message.type() === "error" && !isOfApi) tab.errors.push(message.text());
+      if (message.type() === "error" && !isOfApi) this.errors.push(message.text());
     });
-    await tab.page.goto(url);
-    return tab;
+    await this.page.goto(url);
   }
 
   async submitKey({ id, secret }) {

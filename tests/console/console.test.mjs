@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
 import { Cluster, until } from "../e2e/lib.mjs";
 import { Tab, isFull, launch } from "./browser.mjs";
-import { Queue } from "./clients.mjs";
+import { Queue, runSnippet } from "./clients.mjs";
 
 let cluster, browser, tab, page;
 let served; // The node that serves the tab. It is initially a follower.
@@ -38,7 +38,7 @@ describe("the console", () => {
     cluster?.down();
   });
 
-  it("signs in only with a valid key, and stores the key only in the tab", async () => {
+  it("signs in only with a valid key, and stores the secret in no browser storage", async () => {
     await tab.sees("holdfastctl key create");
     await tab.submitKey({ id: "local", secret: "wrong" });
     await tab.sees("The key id or secret is incorrect.");
@@ -46,7 +46,36 @@ describe("the console", () => {
     await tab.signIn(cluster.info.access_key);
     await page.reload();
     await tab.isLive();
-    assert.deepEqual(await page.context().storageState(), { cookies: [], origins: [] });
+    const { secret } = cluster.info.access_key;
+    const stored = await page.evaluate(() => JSON.stringify([localStorage, sessionStorage, window.name]));
+    for (const encoding of ["utf8", "hex"]) assert.ok(!stored.includes(Buffer.from(secret).toString(encoding)));
+    assert.deepEqual(await page.context().cookies(), []);
+  });
+
+  it("signs in a new tab, and signs out all tabs together", async () => {
+    const second = await tab.openSibling(served.admin);
+    await second.isLive();
+    // This tab misses the sign-out, because it shows another page at that time.
+    const otherPage = {
+      headers: { "Content-Type": "text/html", "Cross-Origin-Opener-Policy": "same-origin" },
+      body: '<link rel="icon" href="icon.svg">',
+    };
+    await page.route("**/other", (route) => route.fulfill(otherPage), { times: 1 });
+    await page.goto(`${served.admin}/other`);
+    assert.notEqual(await page.evaluate(() => window.name), "");
+    await second.click(/^Signed in as/);
+    await second.click("Sign out");
+    await second.sees("Enter an access key");
+    await page.goto(served.admin);
+    await tab.sees("Enter an access key");
+
+    await tab.signIn(cluster.info.access_key);
+    await second.isLive();
+    await tab.click(/^Signed in as/);
+    await tab.click("Sign out");
+    await second.sees("Enter an access key");
+    await second.page.close();
+    await tab.signIn(cluster.info.access_key);
   });
 
   it("leads from an empty cluster to a test message that a consumer acknowledges", async () => {
@@ -62,10 +91,11 @@ describe("the console", () => {
     await tab.fill({ Name: "demo" });
     await tab.click("Create");
     await tab.sees("shown only once");
+    await tab.sees(`HOLDFAST_URL=wss://localhost:${new URL(served.url).port}`);
     await tab.examineIfFull("new-queue-logins");
     const [, password] = (await tab.dialog.innerText()).match(/demo-subscriber\s+(\w+)/);
     await tab.link("Open the queue").click();
-    await tab.sees("No messages are waiting.");
+    await tab.sees(/Connect a client .* client\.queue\("demo"\).* No messages are ready\./);
     await tab.examineIfFull("queue-empty");
 
     await tab.click("Send a test message");
@@ -94,26 +124,32 @@ describe("the console", () => {
     await emails.addDeadLetters(30, "smtp timeout", email);
     await emails.addDeadLetters(4, "mailbox unknown", email);
     await emails.publish(18, email);
-    const consumer = await emails.consumer(3);
+    const consumer = await emails.client("subscriber", {
+      capacity: 3,
+      clientname: "mailer:7",
+      clientlibrary: "test/1.0",
+    });
 
     await tab.visit("", /emails: 34 dead letters.*smtp timeout/);
     await page.mouse.move(0, 0);
-    await tab.sees(/emails 15 3 34 .* alerts 0 0 0/);
+    await tab.sees(/emails 15 3 0 0 34 1 .* alerts 0 0 0 0 0 0/);
     await tab.sees(/Node \d leader/);
     await tab.examine("overview");
-    await tab.visit("queues", "emails 15 3 34");
+    await tab.visit("queues", "Queue Ready In flight Retrying Delayed Dead Consumers");
     await tab.examine("queues");
     await tab.fill({ "Filter by name": "lert" });
     await tab.sees(/Out \/s alerts 0 0 0(?!.*emails)/);
 
-    await tab.visit("queue/emails", "Waiting 15 In flight 3 Delayed 0 Dead 34");
-    await tab.sees(/Session \d+ WebSocket.* 3 of 3/);
+    await tab.visit("queue/emails", "Ready 15 In flight 3 Retrying 0 Delayed 0 Dead 34");
+    await tab.sees(/mailer:7 \S+:\d+, session \d+.* WebSocket test\/1\.0 .* 3 of 3/);
+    await tab.sees(/Depth Unacknowledged \d+ Dead 34 Oldest age/);
+    await tab.sees("max-retries How often WebSocket consumers may ask to retry");
     await tab.sees("digest-de 12 digest-en 6");
     await tab.examine("queue");
     await tab.click("Next page");
     await tab.sees("reader17@");
     await tab.fill({ "Id, key": "reader9@" });
-    await tab.sees(/Deliveries \S+ digest-en \S+reader9@\S+ 0 Consumers/);
+    await tab.sees(/Deliveries \S+ digest-en \S+reader9@\S+ 0 Most frequent/);
     await tab.click(/^End session/);
     await tab.answer("End it and requeue 3");
     await until(() => consumer.closeCode);
@@ -130,7 +166,7 @@ describe("the console", () => {
     await tab.examineIfFull("shortcuts");
     await page.keyboard.press("Escape");
     await page.keyboard.type("go");
-    await tab.sees("invoices: 3 dead letters");
+    await tab.sees(/Dead letters .*invoices/);
     await tab.reachAndEnter(tab.link("invoices"));
     await tab.reachAndEnter(tab.button("no such customer"));
     await tab.sees(/Deliveries \S+ no such customer/);
@@ -151,7 +187,7 @@ describe("the console", () => {
     await tab.reachAndEnter(tab.button("Retry 2"));
     await tab.sees("Retry 2 dead letters of invoices?");
     await tab.reachAndEnter(tab.button("Retry 2"));
-    await tab.sees("In flight 3 Delayed 0 Dead 0");
+    await tab.sees("In flight 3 Retrying 0 Delayed 0 Dead 0");
     await page.keyboard.press("/");
     await page.keyboard.insertText(id);
     await page.keyboard.press("Enter");
@@ -166,28 +202,29 @@ describe("the console", () => {
         await source.publish(count);
         await queue.reject(count, reason);
       }
-      await addDeadLetters(3, "410 Gone");
-      await addDeadLetters(25, "503, key=busy");
+      await addDeadLetters(3, "Gone");
+      await addDeadLetters(20, "order 1234, key=busy");
+      await addDeadLetters(5, "order 98765, key=busy");
 
       await tab.visit(`queue/${queue.name}`, "Dead 28");
-      await tab.click("Retry: 503, key=busy");
+      await tab.click("Retry: order #, key=busy");
       await tab.sees(/Retry 25 dead letters .* No consumer is connected/);
       assert.equal(queue.show().dead_letter, 28);
       await tab.examine(`retry-${kind}`);
       await tab.answer("Try 10 first");
       assert.equal(queue.show().dead_letter, 18);
-      await queue.reject(10, "503, key=busy");
+      await queue.reject(10, "order 5, key=busy");
       await tab.sees("10 failed again after a retry");
 
-      await tab.click("Delete: 410 Gone");
+      await tab.click("Delete: Gone");
       assert.ok(await tab.hasFocus(tab.button("Cancel")));
       await tab.examineIfFull(`delete-${kind}`);
-      await addDeadLetters(1, "410 Gone");
+      await addDeadLetters(1, "Gone");
       await tab.answer("Delete 3");
       assert.equal(queue.show().dead_letter, 26);
 
-      await tab.click("410 Gone");
-      await tab.sees(/Deliveries \S+ 410 Gone message 0 1 Consumers/);
+      await tab.click("Gone");
+      await tab.sees(/Deliveries \S+ Gone message 0 1 Settings/);
       await tab.link("message 0").click();
       await tab.click("Delete 1");
       await tab.answer("Delete 1");
@@ -195,11 +232,49 @@ describe("the console", () => {
     });
   }
 
+  it("shows retrying messages, and pauses, purges and resumes a queue", async () => {
+    const queue = newQueue("charges", "retry-delay-secs=3600");
+    await queue.publish(1);
+    const consumer = await queue.consumer(1);
+    await consumer.ask({ id: (await consumer.message()).id, ack: 0, retry: true, reason: "gateway is down" });
+    await tab.visit("queue/charges", /Retrying 1 Delayed 0 .* gateway is down/);
+    await tab.click("Pause");
+    await tab.answer("Pause");
+    await queue.publish(2);
+    await tab.visit("queues", "charges Paused 2 0 1 0 0 1");
+    await tab.visit("queue/charges", "Ready 2");
+    await tab.click("Purge");
+    await tab.sees("Delete 3 messages from charges?");
+    const [late] = await queue.publish(1);
+    await tab.answer("Delete 3");
+    assert.equal(queue.show().messages, 1);
+    await tab.click("Resume");
+    assert.equal((await consumer.message()).id, late);
+    ctl("queue", "delete", "charges", "--yes");
+  });
+
+  it("shows connection code that publishes and consumes", ONLY_FULL, async () => {
+    for (const client of ["Python", "JavaScript", "SQS", "AMQP"]) {
+      const name = `with-${client}`;
+      newQueue(name);
+      await tab.visit(`queue/${name}`, "Connect a client");
+      await tab.click(client);
+      const [setup, code] = await Promise.all(
+        ["Setup", "Program"].map((region) => page.getByRole("region", { name: region }).textContent()),
+      );
+      const isAcknowledged = () => ctl("queue", "show", name).messages === 0;
+      await runSnippet(cluster, { setup, code, isPython: client !== "JavaScript" }, isAcknowledged);
+      ctl("queue", "delete", name, "--yes");
+    }
+  });
+
   it("retries many dead letters from the overview as a task", ONLY_FULL, async () => {
     const exports = newQueue("exports");
     await exports.addDeadLetters(600, "disk full");
     await exports.addDeadLetters(604, "disk full");
-    await tab.visit("", "exports: 1,204 dead letters");
+    await tab.visit("", "Dead letters");
+    await tab.click("Dead letters");
+    await tab.sees("exports: 1,204 dead letters");
     await tab.reachAndEnter(tab.button("Retry 1,204"));
     await tab.answer("Retry 1,204");
     await tab.sees("Retry in exports: finished with 1,204 messages");
@@ -253,7 +328,7 @@ describe("the console", () => {
     await first.publish(1);
     await tab.visit("queues", "steady-b");
     await tab.fill({ "Filter by name": "steady" });
-    await tab.click("Waiting");
+    await tab.click("Ready");
     await page.mouse.move(0, 0);
     await tab.sees(/Out \/s steady-a 1 .* steady-b 0/);
     await tab.link("steady-a").focus();
@@ -267,7 +342,7 @@ describe("the console", () => {
     await tab.click("Change max-deliveries, now 0");
     await tab.fill({ Value: "4" });
     await first.publish(1);
-    await page.getByText("Waiting 2", { exact: true }).waitFor();
+    await page.getByText("Ready 2", { exact: true }).waitFor();
     await page.keyboard.type("2");
     await tab.examineIfFull("setting");
     await tab.answer("Save");
@@ -358,10 +433,12 @@ describe("the console", () => {
       attributes: { [markup + long]: markup + long },
     }));
     const [binary] = await queue.publish(1, () => ({ body: "/wD+", type: 2, publisherkey: long }));
-    const [exact] = await queue.publish(1, () => ({ body: '{"n":12345678901234567891}' }));
+    const [exact] = await queue.publish(1, () => ({ body: '{"n": 12345678901234567891, "a": [], "s": "\\",{"}' }));
 
     for (const path of ["", `message/${id}`, `queue/${long}`]) {
-      await tab.visit(path, "<img src=x onerror=");
+      await tab.visit(path, "Dead");
+      if (path === "") await tab.click("Dead letters");
+      await tab.sees("<img src=x onerror=");
       assert.equal(await page.locator("main img, main script").count(), 0);
       await tab.examineIfFull(`hostile-${path.split("/")[0] || "overview"}`);
     }
@@ -373,17 +450,19 @@ describe("the console", () => {
     await tab.examineIfFull("hostile-retry");
     await tab.visit(`message/${binary}`, "3 bytes, in base64 /wD+");
     await tab.visit(`message/${exact}`, "12345678901234567891");
+    const formatted = '{\n  "n": 12345678901234567891,\n  "a": [],\n  "s": "\\",{"\n}';
+    assert.equal(await page.getByRole("region", { name: "Body" }).textContent(), formatted);
     await tab.visit("queue/%E0%A4%A", "Not found");
     ctl("queue", "delete", long, "--yes");
   });
 
   it("shows only the actions that a key permits, and signs out when the key is revoked", async () => {
-    const verbs = /^(Send a test|Retry 1|Delete 1|Delete this|Change max-deliveries|Change max-messages)/;
+    const verbs = /^(Send a test|Pause|Purge|Retry 1|Delete 1|Delete this|Change max-deliveries|Change max-messages)/;
     const offers = {
       inspect: [],
       "inspect,publish": ["Send a test"],
-      manage: ["Retry 1", "Delete 1", "Change max-deliveries"],
-      admin: ["Change max-messages", "Change max-deliveries", "Delete this"],
+      manage: ["Pause", "Purge", "Retry 1", "Delete 1", "Change max-deliveries"],
+      admin: ["Change max-deliveries", "Change max-messages", "Delete this"],
     };
     const nameFor = (permissions) => `team-${permissions.replace(",", "-")}`;
     const key = newKey(
@@ -408,6 +487,7 @@ describe("the console", () => {
     }
     await tab.sees("You need the inspect or manage permission to view messages.");
     await tab.visit("", "4 problems need attention");
+    await tab.click("Dead letters");
     assert.equal(await tab.button("Retry 1").count(), 1);
     assert.doesNotMatch(await tab.front.innerText(), /foreign|Access|Nodes/);
     await tab.visit("access", "Permission denied");
@@ -457,10 +537,14 @@ describe("the console", () => {
     if ((await cluster.waitLeader()) === served.id) ctl("cluster", "step-down");
     const leader = await cluster.waitLeader(served.id);
     const third = cluster.info.nodes.find(({ id }) => id !== leader && id !== served.id).id;
+    for (let n = 1; n <= 11; n++) ctl("queue", "pause", newQueue(`paused-${n}`).name);
     await tab.visit("", `Node ${leader} leader`);
     await cluster.command("kill", String(leader));
     await tab.sees(new RegExp(`Node ${leader} unreachable.* If one more node fails`));
-    await tab.examineIfFull("node-down");
+    await tab.sees(new RegExp(`need attention Node ${leader}: .* Paused 11 queues: `));
+    const fifthQueue = await page.getByRole("table", { name: "Queues" }).getByRole("row").nth(5).boundingBox();
+    assert.ok(fifthQueue.y + fifthQueue.height < page.viewportSize().height, "The queues are on the first screen.");
+    await tab.examine("node-down");
 
     await cluster.command("kill", String(third));
     await tab.sees(/This node cannot reach a leader.* Cluster: /);

@@ -1,0 +1,74 @@
+// The table of a queue's consumers in all protocols. The consumer with the oldest in-flight message comes first.
+import { may, runCommand } from "./api.js";
+import { h } from "./dom.js";
+import { SECOND, ago, count, duration, now, number } from "./format.js";
+import { amount, button, confirmAction, section, table } from "./parts.js";
+
+const PROTOCOLS = { websocket: "WebSocket", amqp: "AMQP", sqs: "SQS", smq: "SMQ" };
+
+/** SQS and SMQ consumers poll and have no session. */
+const genericName = ({ session, protocol }) => (session ? `Session ${session}` : `${PROTOCOLS[protocol]} consumer`);
+
+function confirmEndSession(queue, consumer) {
+  const { session, in_flight, client_name } = consumer;
+  confirmAction({
+    title: `End session ${session}${client_name ? ` of ${client_name}` : ""}?`,
+    text: "The connection is closed, and its in-flight messages are delivered to other consumers.",
+    verb: `End it and requeue ${number(in_flight)}`,
+    async work() {
+      await runCommand("session/end", { queue, id: session });
+      return `Session ${session} has ended.`;
+    },
+  });
+}
+
+function nameCell(consumer) {
+  const { session, client_name, address, state, since_ms, until_ms, last_seen_ms } = consumer;
+  const notes = [
+    client_name && session && `session ${session}`,
+    state === "connected" && `connected for ${duration(now() - since_ms)}`,
+    state === "polling" && `last request ${ago(last_seen_ms)}`,
+  ];
+  return [
+    client_name ?? genericName(consumer),
+    h("small", [address, ...notes].filter(Boolean).join(", ")),
+    state === "saved" && h("small.warn", `Disconnected, expires in ${duration(until_ms - now())}`),
+  ];
+}
+
+const inFlight = ({ in_flight, capacity }) => number(in_flight) + (capacity == null ? "" : ` of ${number(capacity)}`);
+const oldest = ({ oldest_in_flight_ms: age }) => (age == null ? amount(null) : duration(age));
+
+// Ages are compared in steps of ten seconds, so that consumers with short jobs do not change places at every update.
+const ageRank = ({ oldest_in_flight_ms: age = 0 }) => Math.floor(age / (10 * SECOND));
+const byOldest = (a, b) => ageRank(b) - ageRank(a);
+
+export function consumerTable({ queue, sessions, session_count, leases }) {
+  const endButton = (row) =>
+    row.session > 0 &&
+    button("End", () => confirmEndSession(queue, row), { "aria-label": `End session ${row.session}` });
+  return section(
+    "Consumers",
+    null,
+    table({
+      label: "Consumers",
+      columns: [
+        { title: "Consumer", kind: "name", cell: nameCell },
+        { title: "Client", kind: "mid", cell: (row) => [PROTOCOLS[row.protocol], h("small", row.client_library)] },
+        { title: "Access key", kind: "mid", cell: (row) => row.access_key ?? amount(null) },
+        { title: "In flight", kind: "n", cell: inFlight },
+        { title: "Oldest", kind: "n", cell: oldest },
+        may(queue, "manage") && { kind: "do", cell: endButton },
+      ],
+      rows: [...sessions].sort(byOldest),
+      key: ({ session, poller }) => (session ? `session ${session}` : `poller ${poller}`),
+      empty: "No consumers are connected.",
+    }),
+    session_count > sessions.length && h("p.empty", `And ${number(session_count - sessions.length)} more.`),
+    leases.unattributed > 0 &&
+      h(
+        "p.empty",
+        `${count(leases.unattributed, "message is", "messages are")} in flight to unknown SQS or SMQ consumers.`,
+      ),
+  );
+}

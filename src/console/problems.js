@@ -1,0 +1,169 @@
+// The list of problems on the overview. The server ranks the problems, and this module groups those of the same kind
+// into one line. The list therefore stays short enough to leave the queues on the first screen.
+import { may } from "./api.js";
+import { retryHandler } from "./dead-letters.js";
+import { h } from "./dom.js";
+import { capitalize, count, duration, now, number, route } from "./format.js";
+import { button, localButton, mark } from "./parts.js";
+import { draw, showToast } from "./screen.js";
+import { isRetrying } from "./tasks.js";
+
+const MAX_GROUPS = 5;
+const MAX_NAMES = 4;
+
+/** The titles of the kinds whose names do not explain themselves. */
+const TITLES = {
+  archive: "Archive incomplete",
+  backlog: "Old backlog",
+  behind: "Behind the topic",
+  certificate: "Certificate expiring",
+  growing: "Backlog growing",
+  "look-ahead": "Blocked message keys",
+  memory: "Memory low",
+  missed: "Messages missed",
+};
+
+/** The field of a queue, and its label, that follows the queue's name in a group. */
+const FIGURES = {
+  backlog: ["waiting", "ready"],
+  "dead-letters": ["dead", "dead"],
+  "deliveries-failing": ["retrying", "retrying"],
+  growing: ["waiting", "ready"],
+  "no-consumer": ["waiting", "ready"],
+  paused: ["waiting", "ready"],
+};
+
+const titleOf = ({ kind }) => TITLES[kind] ?? capitalize(kind.replaceAll("-", " "));
+const problemKey = ({ kind, queue, node }) => `${kind} ${queue ?? node}`;
+const subjectOf = ({ queue, node }) => queue ?? (node ? `Node ${node}` : "Cluster");
+const age = ({ since_ms }) => duration(now() - since_ms);
+const adviceOf = ({ cause, next }) => `${cause} ${next}`;
+
+/** Returns true for a critical problem of the cluster or a node. Such a problem can affect every queue. */
+const isOutage = ({ queue, severity }) => !queue && severity === "critical";
+
+let announced = null;
+
+/** Announces a new severe problem in a toast, which appears on every screen and is read by screen readers. */
+export function announceProblems({ problems }) {
+  const critical = problems.filter(({ severity }) => severity === "critical");
+  const fresh = announced && critical.find((problem) => !announced.includes(problemKey(problem)));
+  if (fresh) showToast(`${subjectOf(fresh)}: ${fresh.text}`);
+  announced = critical.map(problemKey);
+}
+
+/** Groups the problems by kind. Each group takes the rank of its most severe problem. */
+function groupByKind(problems) {
+  const groups = new Map();
+  for (const problem of problems) groups.set(problem.kind, [...(groups.get(problem.kind) ?? []), problem]);
+  return [...groups.values()];
+}
+
+const subject = (problem) =>
+  problem.queue ? h("a", { href: route("queue", problem.queue) }, problem.queue) : h("b", subjectOf(problem));
+
+function outage(group) {
+  const [first] = group;
+  return h(
+    "li",
+    { "data-key": first.kind },
+    mark("critical"),
+    h(
+      "div",
+      group.map((problem) => h("p.headline", subject(problem), ": ", problem.text)),
+      h("p", `For ${age(first)}. ${adviceOf(first)}`),
+    ),
+  );
+}
+
+function retryButton({ kind, queue }, { queues, tasks }) {
+  const dead = kind === "dead-letters" && queues.find((row) => row.queue === queue)?.dead;
+  const canRetry = dead > 0 && may(queue, "manage") && !isRetrying(tasks, queue);
+  return canRetry && button(`Retry ${number(dead)}`, retryHandler(queue));
+}
+
+/** Returns every problem of a group. Advice that is the same as that of an earlier problem is not repeated. */
+function groupDetails(group, overview) {
+  const item = (problem) =>
+    h(
+      "li",
+      { "data-key": problemKey(problem) },
+      h(
+        "div",
+        h("p", subject(problem), ": ", problem.text),
+        h(
+          "p.soft",
+          `For ${age(problem)}. `,
+          problem === group.find((other) => adviceOf(other) === adviceOf(problem)) && adviceOf(problem),
+        ),
+      ),
+      retryButton(problem, overview),
+    );
+  return h("ul.members", group.map(item));
+}
+
+/** Returns the number that shows the size of a queue's problem, or null if the kind has no such number. */
+function figure({ kind, queue }, { queues }) {
+  const row = queues.find((candidate) => candidate.queue === queue);
+  const [field, label] = FIGURES[kind] ?? [];
+  return row?.[field] > 0 ? h("span.soft", ` (${number(row[field])} ${label})`) : null;
+}
+
+function groupSummary(group, overview) {
+  if (group.length === 1) return [subject(group[0]), ": ", group[0].text];
+  return [
+    `${count(group.length, group[0].queue ? "queue" : "node")}: `,
+    group.slice(0, MAX_NAMES).map((problem, index) => [index > 0 && ", ", subject(problem), figure(problem, overview)]),
+    group.length > MAX_NAMES && ` and ${group.length - MAX_NAMES} more`,
+  ];
+}
+
+/** Returns a function that renders the problems of an overview. */
+export function problemList() {
+  const openKinds = new Set();
+  let showsAll = false;
+
+  function toggleAll() {
+    showsAll = !showsAll;
+    draw();
+  }
+
+  function groupItem(group, overview) {
+    const [first] = group;
+    const isOpen = openKinds.has(first.kind);
+    function toggle() {
+      if (!openKinds.delete(first.kind)) openKinds.add(first.kind);
+      draw();
+    }
+    return h(
+      "li",
+      { "data-key": first.kind },
+      mark(first.severity),
+      localButton(titleOf(first), toggle, { class: "link disclosure", "aria-expanded": String(isOpen) }),
+      isOpen ? groupDetails(group, overview) : h("p.summary", groupSummary(group, overview)),
+      !isOpen && h("span.soft.mid", age({ since_ms: Math.min(...group.map(({ since_ms }) => since_ms)) })),
+    );
+  }
+
+  return (overview) => {
+    const { problems, problem_count: all } = overview;
+    const outages = groupByKind(problems.filter(isOutage));
+    const groups = groupByKind(problems.filter((problem) => !isOutage(problem)));
+    const hidden = groups.slice(MAX_GROUPS).flat();
+    return [
+      outages.length > 0 && h("ul.outages", outages.map(outage)),
+      groups.length > 0 &&
+        h(
+          "ul.problems",
+          { "data-steady": true },
+          groups.slice(0, showsAll ? undefined : MAX_GROUPS).map((group) => groupItem(group, overview)),
+        ),
+      hidden.length > 0 &&
+        localButton(showsAll ? "Show fewer" : `Show ${count(hidden.length, "more problem")}`, toggleAll, {
+          class: "link accent more",
+          "aria-expanded": String(showsAll),
+        }),
+      all > problems.length && h("p.empty", `Only the ${problems.length} most severe problems are shown.`),
+    ];
+  };
+}

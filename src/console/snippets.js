@@ -1,0 +1,155 @@
+// The connection code for a queue, subscription or topic. tests/console runs these programs.
+//
+// A target is { name, host, ports, publishes, consumes }. ports maps the configuration keys of the node's listeners to
+// their ports. Names consist of letters, digits, hyphens, underscores and dots, so they need no escaping.
+
+const lines = (...parts) =>
+  parts
+    .flat()
+    .filter((part) => part !== false)
+    .join("\n");
+
+function keyCommand({ name, publishes, consumes }) {
+  const permissions = [publishes && "publish", consumes && "consume"].filter(Boolean).join(",");
+  return `holdfastctl key create my-app --allow '${name}:${permissions}'`;
+}
+
+const environment = (target, url) =>
+  lines(
+    keyCommand(target),
+    `export HOLDFAST_URL=${url}`,
+    "export HOLDFAST_ACCESS_KEY=my-app:SECRET",
+    "export HOLDFAST_CA=ca.pem",
+  );
+
+const handle = ({ consumes }) => (consumes ? "queue" : "topic");
+
+function python(target) {
+  const { name, publishes, consumes } = target;
+  const variable = handle(target);
+  return lines(
+    "import holdfast",
+    "",
+    "client = holdfast.connect()",
+    `${variable} = client.${variable}("${name}")`,
+    publishes && `${variable}.publish({"hello": "world"})`,
+    consumes
+      ? [
+          "",
+          "def handle(message):",
+          "    print(message.json())  # Returning acknowledges, and an exception retries.",
+          "",
+          "queue.consume(handle, concurrency=4)",
+          "client.run()",
+        ]
+      : "client.close()",
+  );
+}
+
+function javascript(target) {
+  const { name, publishes, consumes } = target;
+  const variable = handle(target);
+  return lines(
+    'import { connect } from "holdfast";',
+    "",
+    "const client = await connect();",
+    `const ${variable} = client.${variable}("${name}");`,
+    publishes && `await ${variable}.publish({ hello: "world" });`,
+    consumes
+      ? [
+          "",
+          "// Returning acknowledges, and an exception retries.",
+          "await queue.consume(async (message) => console.log(message.json()), { concurrency: 4 });",
+          'process.once("SIGTERM", () => client.close());',
+        ]
+      : "await client.close();",
+  );
+}
+
+const sqs = ({ name, publishes, consumes }) =>
+  lines(
+    "import boto3",
+    "",
+    'sqs = boto3.client("sqs")',
+    `url = sqs.get_queue_url(QueueName="${name}")["QueueUrl"]`,
+    publishes && `sqs.send_message(QueueUrl=url, MessageBody='{"hello": "world"}')`,
+    consumes && [
+      "",
+      "while True:",
+      '    for message in sqs.receive_message(QueueUrl=url, WaitTimeSeconds=20).get("Messages", []):',
+      '        print(message["Body"])',
+      '        sqs.delete_message(QueueUrl=url, ReceiptHandle=message["ReceiptHandle"])',
+    ],
+  );
+
+const sqsEnvironment = (target, url) =>
+  lines(
+    keyCommand(target),
+    `export AWS_ENDPOINT_URL_SQS=${url} AWS_DEFAULT_REGION=us-east-1`,
+    "export AWS_ACCESS_KEY_ID=my-app AWS_SECRET_ACCESS_KEY=SECRET",
+    url.startsWith("https") && "export AWS_CA_BUNDLE=ca.pem",
+  );
+
+function amqp(target, url) {
+  const { name, publishes, consumes } = target;
+  const address = `${handle(target)}s/${name}`;
+  return lines(
+    "import os",
+    "from proton import Message, SSLDomain",
+    "from proton.utils import BlockingConnection",
+    "",
+    "tls = SSLDomain(SSLDomain.MODE_CLIENT)",
+    'tls.set_trusted_ca_db(os.environ["HOLDFAST_CA"])',
+    "tls.set_peer_authentication(SSLDomain.VERIFY_PEER_NAME)",
+    'user, password = os.environ["HOLDFAST_ACCESS_KEY"].split(":")',
+    `url = "${url}"`,
+    "connection = BlockingConnection(url, ssl_domain=tls, user=user, password=password)",
+    publishes && `connection.create_sender("${address}").send(Message('{"hello": "world"}', durable=True))`,
+    consumes
+      ? [
+          "",
+          `receiver = connection.create_receiver("${address}")`,
+          "while True:",
+          "    print(receiver.receive(timeout=None).body)",
+          "    receiver.accept()",
+        ]
+      : "connection.close()",
+  );
+}
+
+const amqpEnvironment = (target) =>
+  lines(keyCommand(target), "export HOLDFAST_ACCESS_KEY=my-app:SECRET", "export HOLDFAST_CA=ca.pem");
+
+const WEBSOCKET = { "websocket-listen": "wss" };
+
+/** `listeners` maps the listeners that a client can use, best first, to their URL schemes. */
+const CLIENTS = {
+  Python: { needs: "the holdfast package for Python", listeners: WEBSOCKET, setup: environment, code: python },
+  JavaScript: { needs: "the holdfast package for Node.js", listeners: WEBSOCKET, setup: environment, code: javascript },
+  SQS: {
+    needs: "boto3",
+    listeners: { "sqs-tls-listen": "https", "sqs-listen": "http" },
+    setup: sqsEnvironment,
+    code: sqs,
+  },
+  AMQP: {
+    needs: "Qpid Proton for Python",
+    listeners: { "amqp-tls-listen": "amqps", "amqp-listen": "amqps" },
+    setup: amqpEnvironment,
+    code: amqp,
+  },
+};
+
+export const CLIENT_NAMES = Object.keys(CLIENTS);
+
+/**
+ * Returns { needs, setup, code } for one client, where setup is a list of shell commands. If the node has no listener
+ * for the client, returns { missing } with the configuration key that would enable it.
+ */
+export function snippet(client, target) {
+  const { needs, listeners, setup, code } = CLIENTS[client];
+  const key = Object.keys(listeners).find((candidate) => target.ports[candidate]);
+  if (!key) return { missing: Object.keys(listeners)[0] };
+  const url = `${listeners[key]}://${target.host}:${target.ports[key]}`;
+  return { needs, setup: setup(target, url), code: code(target, url) };
+}
