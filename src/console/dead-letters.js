@@ -128,16 +128,18 @@ function sampleNote({ top, scanned, total }) {
   if (others === 0 && scanned === total) return null;
   return h(
     "p.empty",
-    scanned < total && `The counts cover the newest ${number(scanned)} dead letters in memory. `,
+    scanned < total && `The counts cover ${number(scanned)} of the ${number(total)} dead letters. `,
     others > 0 && `${number(others)} more have other reasons.`,
   );
 }
 
-/** Returns the dead letters section. showMessages(group) must list the dead letters of the group. */
-export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
-  const mayAct = may(queue, "manage") && !isRetrying(tasks, queue);
+function reasonTable(queue, reasons, mayAct, showMessages) {
+  function show(group) {
+    closeDialog();
+    showMessages(group);
+  }
   const reasonCell = (group) => [
-    h("button.link", { type: "button", onclick: () => showMessages(group) }, reasonText(group)),
+    h("button.link", { type: "button", onclick: () => show(group) }, reasonText(group)),
     groupNote(group),
   ];
   const buttons = (group) =>
@@ -146,25 +148,44 @@ export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
         button("Retry", retryHandler(queue, group), { "aria-label": `Retry: ${reasonText(group)}` }),
       button("Delete", deleteHandler(queue, group), { "aria-label": `Delete: ${reasonText(group)}` }),
     ];
+  return table({
+    label: "Dead letters by reason",
+    columns: [
+      { title: "Reason", kind: "name", cell: reasonCell },
+      { title: "Count", kind: "n", cell: (group) => number(group.count) },
+      { title: "Share", kind: "part wide", cell: (group) => bar(group.count / reasons.scanned, "critical") },
+      { title: "Last", kind: "n mid", cell: (group) => ago(group.last_ms) },
+      mayAct && { kind: "do", cell: buttons },
+    ],
+    rows: reasons.top,
+    key: groupKey,
+  });
+}
+
+/** Returns the dead letters section. showMessages(group) must list the dead letters of the group. */
+export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
+  const mayAct = may(queue, "manage") && !isRetrying(tasks, queue);
+  // "dlq groups" also reads the dead letters on disk, so it runs only on request.
+  const showAllReasons = action(async () => {
+    const all = await runCommand("dlq/groups", { queue });
+    openDialog({
+      title: `Dead letters of ${queue} by reason`,
+      view: () => [
+        reasonTable(queue, all, mayAct, showMessages),
+        sampleNote(all),
+        buttonRow(closeButton("Close", { autofocus: true })),
+      ],
+    });
+  });
+  const note = sampleNote(reasons);
   return section(
     "Dead letters",
     mayAct && [
       mainButton(`Retry ${number(dead)}`, retryHandler(queue)),
       button(`Delete ${number(dead)}`, deleteHandler(queue)),
     ],
-    table({
-      label: "Dead letters by reason",
-      columns: [
-        { title: "Reason", kind: "name", cell: reasonCell },
-        { title: "Count", kind: "n", cell: (group) => number(group.count) },
-        { title: "Share", kind: "part wide", cell: (group) => bar(group.count / reasons.scanned, "critical") },
-        { title: "Last", kind: "n mid", cell: (group) => ago(group.last_ms) },
-        mayAct && { kind: "do", cell: buttons },
-      ],
-      rows: reasons.top,
-      key: groupKey,
-    }),
-    sampleNote(reasons),
+    reasonTable(queue, reasons, mayAct, showMessages),
+    note && [note, button("Show more reasons", showAllReasons)],
   );
 }
 

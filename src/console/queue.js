@@ -138,7 +138,7 @@ export function queueScreen(name) {
           "div",
           consumerTable(queue),
           tasks.length > 0 && section("Tasks", null, taskList(tasks)),
-          queue.reasons?.top.length > 0 && deadLetters(queue, messages.showDead),
+          queue.reasons?.total > 0 && deadLetters(queue, messages.showDead),
           targetName && deadLetterQueue(targetName, target),
           page
             ? messages.view(queue, page)

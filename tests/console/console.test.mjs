@@ -268,6 +268,17 @@ describe("the console", () => {
     }
   });
 
+  it("lists more than the ten most common reasons on request", ONLY_FULL, async () => {
+    const queue = newQueue("varied");
+    for (const letter of "ghijklmnopq") await queue.addDeadLetters(1, `cause ${letter}`);
+    await tab.visit("queue/varied", "1 more have other reasons");
+    await tab.click("Show more reasons");
+    await tab.sees("Dead letters of varied by reason");
+    assert.equal(await tab.button(/^Retry: cause/).count(), 11);
+    await tab.answer("Close");
+    ctl("queue", "delete", "varied", "--yes");
+  });
+
   it("retries many dead letters from the overview as a task", ONLY_FULL, async () => {
     const exports = newQueue("exports");
     await exports.addDeadLetters(600, "disk full");
