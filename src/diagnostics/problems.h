@@ -33,12 +33,12 @@
     X(PROBLEM_FAILING, "deliveries-failing") \
     X(PROBLEM_NEARLY_FULL, "nearly-full") \
     X(PROBLEM_MISSED, "missed") \
-    X(PROBLEM_DEAD_LETTERS, "dead-letters") \
     X(PROBLEM_LOOK_AHEAD, "look-ahead") \
     X(PROBLEM_NO_CONSUMER, "no-consumer") \
     X(PROBLEM_GROWING, "growing") \
     X(PROBLEM_BACKLOG, "backlog") \
     X(PROBLEM_STUCK_CONSUMER, "stuck-consumer") \
+    X(PROBLEM_DEAD_LETTERS, "dead-letters") \
     X(PROBLEM_BEHIND, "behind") \
     X(PROBLEM_PAUSED, "paused") \
     X(PROBLEM_TASK_FAILED, "task-failed")

@@ -306,17 +306,22 @@ put_row(struct report *r, const struct queue *q, const struct monitored_queue *s
     }
 }
 
-/* Returns a queue's sort score. The criteria are, in order, severity, the presence of
- * dead letters, backlog age in steps of ten seconds, and whether the queue is in use.
- * Finer steps would reorder healthy queues every second. */
+/* Returns a queue's sort score. The criteria are, in order, the severity and the kind of
+ * its worst problem, the presence of dead letters, backlog age in steps of ten seconds,
+ * and whether the queue is in use. Finer steps would reorder healthy queues every
+ * second. */
 static uint64_t
 attention_score(const struct monitored_queue *sq)
 {
     const struct queue_sample *f = &sq->sample;
     bool is_used = sq->rates.minutes != NULL ||
                    f->waiting + f->in_flight + f->delayed + f->retrying > 0;
-    return (uint64_t)sq->problems.worst << 62 | (uint64_t)(f->dead > 0) << 61 |
-           f->oldest_age_ms / 10000 << 1 | is_used;
+    uint64_t kind = 0;
+    while (kind < PROBLEM_KIND_COUNT &&
+           sq->problems.severity[kind] != sq->problems.worst)
+        kind++;
+    return (uint64_t)sq->problems.worst << 62 | (PROBLEM_KIND_COUNT - kind) << 54 |
+           (uint64_t)(f->dead > 0) << 53 | f->oldest_age_ms / 10000 << 1 | is_used;
 }
 
 /* Returns true if q gets its own row. Topics do not. A subscription's NAME.dlq is
