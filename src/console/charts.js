@@ -37,7 +37,10 @@ export function bar(share, severity = "") {
 }
 
 /** Returns a small chart of a queue's depth history. Steps that were not measured are skipped. */
-export function sparkline({ depth }) {
+export function sparkline(history) {
+  // A short history uses the full width.
+  const firstMeasured = history.depth.findIndex((value) => value !== null);
+  const depth = history.depth.slice(Math.min(firstMeasured, history.depth.length - MIN_SPAN / history.step_ms));
   const top = Math.max(...depth, MIN_SPARKLINE_SCALE);
   const steps = [...depth.keys()].filter((step) => depth[step] !== null);
   if (steps.length === 0) return null;

@@ -30,6 +30,7 @@ const EVENTS = {
 
 const EVENT_REASONS = {
   "ack-timeout": "The acknowledgement timeout expired",
+  blocked: "An earlier message with the same key failed",
   lease: "Through SQS or SMQ",
   "lease-over": "The visibility timeout expired",
   "link-end": "The consumer's AMQP link ended",

@@ -21,9 +21,9 @@ const STATES = {
     title: "Consumer",
     cell: consumerName,
   },
-  retrying: { label: "Retrying", title: "Last error", cell: ({ text }) => text ?? amount(null) },
+  retrying: { label: "Retrying", title: "Last error", kind: "failure", cell: ({ text }) => text ?? amount(null) },
   delayed: { label: "Delayed", title: "Due", cell: ({ ready_ms }) => date(ready_ms) },
-  dead: { label: "Dead", title: "Reason", cell: reasonText },
+  dead: { label: "Dead", title: "Reason", kind: "failure", cell: reasonText },
 };
 
 /** The most recently listed messages. The message screen uses them for its Previous and Next links. */
@@ -107,7 +107,11 @@ export function messageList(name) {
         label: "Messages",
         columns: [
           { title: "Published", kind: "time", cell: published },
-          { title: STATES[state].title, kind: "cut mid", cell: (message) => STATES[state].cell(message, queue) },
+          {
+            title: STATES[state].title,
+            kind: `cut mid ${STATES[state].kind ?? ""}`,
+            cell: (message) => STATES[state].cell(message, queue),
+          },
           { title: "Body", kind: "cut body", cell: preview },
           { title: "Deliveries", kind: "n", cell: (message) => amount(message.deliveries) },
         ],

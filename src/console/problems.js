@@ -8,7 +8,7 @@ import { button, localButton, mark } from "./parts.js";
 import { draw, showToast } from "./screen.js";
 import { isRetrying } from "./tasks.js";
 
-const MAX_GROUPS = 5;
+const MAX_GROUPS = 6;
 const MAX_NAMES = 4;
 
 /** The titles of the kinds whose names do not explain themselves. */
@@ -37,7 +37,13 @@ const titleOf = ({ kind }) => TITLES[kind] ?? capitalize(kind.replaceAll("-", " 
 const problemKey = ({ kind, queue, node }) => `${kind} ${queue ?? node}`;
 const subjectOf = ({ queue, node }) => queue ?? (node ? `Node ${node}` : "Cluster");
 const age = ({ since_ms }) => duration(now() - since_ms);
-const adviceOf = ({ cause, next }) => `${cause} ${next}`;
+const isSameAdvice = (a, b) => a.cause === b.cause && a.next === b.next;
+
+/** Returns a problem's cause and next step. The server quotes the commands in the next step, which are shown as code. */
+export const advice = ({ cause, next }) => [
+  `${cause} `,
+  next.split(/'(holdfastctl [^']+)'/).map((part, index) => (index % 2 === 1 ? h("code", part) : part)),
+];
 
 /** Returns true for a critical problem of the cluster or a node. Such a problem can affect every queue. */
 const isOutage = ({ queue, severity }) => !queue && severity === "critical";
@@ -71,7 +77,7 @@ function outage(group) {
     h(
       "div",
       group.map((problem) => h("p.headline", subject(problem), ": ", problem.text)),
-      h("p", `For ${age(first)}. ${adviceOf(first)}`),
+      h("p", `For ${age(first)}. `, advice(first)),
     ),
   );
 }
@@ -94,7 +100,7 @@ function groupDetails(group, overview) {
         h(
           "p.soft",
           `For ${age(problem)}. `,
-          problem === group.find((other) => adviceOf(other) === adviceOf(problem)) && adviceOf(problem),
+          problem === group.find((other) => isSameAdvice(other, problem)) && advice(problem),
         ),
       ),
       retryButton(problem, overview),

@@ -9,6 +9,7 @@ import { h } from "./dom.js";
 import { capitalize, count, number, route } from "./format.js";
 import { messageList } from "./messages.js";
 import { amount, confirmAction, button, head, localButton, mainButton, mark, section } from "./parts.js";
+import { advice } from "./problems.js";
 import { badges, bytes, oldest } from "./queues.js";
 import { openReplayDialog } from "./replay.js";
 import { action, showToast } from "./screen.js";
@@ -76,8 +77,8 @@ function purgeHandler({ queue, paged_messages }) {
 
 function summary(queue) {
   const figure = (name, value) => h("div", h("dt", name), h("dd", value));
-  const problem = ({ severity, text, cause, next }) =>
-    h("div.lead.marked", mark(severity), h("p", capitalize(text), h("small", `${cause} ${next}`)));
+  const problem = (found) =>
+    h("div.lead.marked", mark(found.severity), h("p", capitalize(found.text), h("small", advice(found))));
   const topic =
     queue.topic && maySee(queue.topic) ? h("a", { href: route("topic", queue.topic) }, queue.topic) : queue.topic;
   return [

@@ -44,7 +44,7 @@ const COLUMNS = [
   { title: "Dead", field: "dead", kind: "n", cell: (queue) => amount(queue.dead, queue.severity) },
   { title: "Consumers", field: "consumers", kind: "n mid", cell: consumerCount },
   { title: "Oldest", field: "oldest_age_ms", kind: "n mid", cell: oldest },
-  { title: "Depth, 15 min", kind: "flow wide", cell: (queue) => sparkline(queue.depth_history) },
+  { title: "Recent depth", kind: "flow wide", cell: (queue) => sparkline(queue.depth_history) },
   { title: "On disk", field: "disk_bytes", kind: "n wide", isDetail: true, cell: (queue) => bytes(queue.disk_bytes) },
   { title: "In /s", field: "in", kind: "n wide", isDetail: true, cell: (queue) => perSecond(queue.in) },
   { title: "Out /s", field: "out", kind: "n wide", cell: (queue) => perSecond(queue.out) },
