@@ -66,11 +66,12 @@ function javascript(target) {
   );
 }
 
-const sqs = ({ name, publishes, consumes }) =>
+// The endpoint is explicit, because older versions of boto3 ignore AWS_ENDPOINT_URL_SQS and would connect to AWS.
+const sqs = ({ name, publishes, consumes }, url) =>
   lines(
     "import boto3",
     "",
-    'sqs = boto3.client("sqs")',
+    `sqs = boto3.client("sqs", endpoint_url="${url}", region_name="us-east-1")`,
     `url = sqs.get_queue_url(QueueName="${name}")["QueueUrl"]`,
     publishes && `sqs.send_message(QueueUrl=url, MessageBody='{"hello": "world"}')`,
     consumes && [
@@ -85,7 +86,6 @@ const sqs = ({ name, publishes, consumes }) =>
 const sqsEnvironment = (target, url) =>
   lines(
     keyCommand(target),
-    `export AWS_ENDPOINT_URL_SQS=${url} AWS_DEFAULT_REGION=us-east-1`,
     "export AWS_ACCESS_KEY_ID=my-app AWS_SECRET_ACCESS_KEY=SECRET",
     url.startsWith("https") && "export AWS_CA_BUNDLE=ca.pem",
   );
