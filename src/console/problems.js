@@ -37,7 +37,8 @@ const titleOf = ({ kind }) => TITLES[kind] ?? capitalize(kind.replaceAll("-", " 
 const problemKey = ({ kind, queue, node }) => `${kind} ${queue ?? node}`;
 const subjectOf = ({ queue, node }) => queue ?? (node ? `Node ${node}` : "Cluster");
 const age = ({ since_ms }) => duration(now() - since_ms);
-const isSameAdvice = (a, b) => a.cause === b.cause && a.next === b.next;
+const generalStep = ({ next, queue }) => (queue ? next.replaceAll(` ${queue}`, "") : next);
+const isSameAdvice = (a, b) => a.cause === b.cause && generalStep(a) === generalStep(b);
 
 /** Returns a problem's cause and next step. The server quotes the commands in the next step, which are shown as code. */
 export const advice = ({ cause, next }) => [
@@ -88,7 +89,7 @@ function retryButton({ kind, queue }, { queues, tasks }) {
   return canRetry && button(`Retry ${number(dead)}`, retryHandler(queue));
 }
 
-/** Returns every problem of a group. Advice that is the same as that of an earlier problem is not repeated. */
+/** Returns every problem of a group. Advice that differs only in the queue name is not repeated. */
 function groupDetails(group, overview) {
   const item = (problem) =>
     h(

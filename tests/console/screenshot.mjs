@@ -2,7 +2,8 @@
 //
 //   node tests/console/screenshot.mjs docs/console.png [MINUTES]
 //
-// The sparklines need 15 minutes to fill. `tests/run console` installs the packages. The font is Debian's fonts-inter.
+// The incident needs at least 6 minutes to show all its problems.
+// `tests/run console` installs the packages. The font is Debian's fonts-inter.
 import { Cluster } from "../e2e/lib.mjs";
 import { Tab, launch } from "./browser.mjs";
 import { runIncident } from "./incident.mjs";
