@@ -3,6 +3,7 @@
 #include "admin/authz.h"
 
 #include "broker/access.h"
+#include "broker/quota.h"
 #include "queue/subscription.h"
 
 /* Authenticates the access key against this node's current keys, because the node that
@@ -51,6 +52,19 @@ caller_has(const struct command *command, uint8_t permissions, const char *name)
     const struct state *s = replica_state(command->node->replica);
     return (!verdict.denies_queue && !verdict.denies_dlq) ||
            !access_denies(s, state_queue_by_name(s, slice_from_text(name)), &verdict);
+}
+
+struct tenant *
+command_tenant(const struct command *command)
+{
+    const struct state *s = replica_state(command->node->replica);
+    if (command->caller == NULL)
+        return NULL;
+    const struct queue *q =
+        command->own_queue == NULL
+            ? NULL
+            : state_queue_by_name(s, slice_from_text(command->own_queue));
+    return tenant_of_key(s, command->caller->number, q);
 }
 
 bool

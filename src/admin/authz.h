@@ -32,4 +32,8 @@ bool caller_may_see(const struct command *command, const struct queue *q);
 bool
 caller_require(struct command *command, uint8_t permissions, const char *name) MUST_USE;
 
+/* Returns the tenant that is charged for the command (queue/tenant.h), without adding a reference.
+ * Returns NULL for the operator, or if the caller's access key or queue no longer exists. */
+struct tenant *command_tenant(const struct command *command);
+
 #endif

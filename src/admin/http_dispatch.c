@@ -157,7 +157,7 @@ status_of(const struct command *command)
         return 404;
     case EXIT_EXISTS:
     case EXIT_REFUSED:
-        return 409;
+        return failure_is_quota(command->code) ? 429 : 409;
     case EXIT_NO_LEADER:
         return 503;
     case EXIT_FAILED:

@@ -159,6 +159,7 @@ drop_secrets(struct state *s)
         struct record record = {.type = RECORD_ACCESS_SET};
         record.access.id = key->fields.id;
         record.access.rules = key->fields.rules;
+        record.access.quotas = key->fields.quotas;
         next = tree_next(next);
         state_apply_record(s, &record, s->timestamp_ms);
     }

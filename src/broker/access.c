@@ -23,6 +23,8 @@ access_fill_key(struct access_key *key, const struct record_access *fields)
             memcpy(key->secret[i], fields->secrets[i].data, fields->secrets[i].size);
     }
     key->until_ms = fields->until_ms;
+    key->number = fields->number;
+    key->quotas = fields->quotas;
     if (access_rules_parse(fields->rules, key, &error) != ST_OK)
         key->rule_count = 0;
 }
@@ -74,13 +76,16 @@ broker_set_access(struct broker *b,
         !is_valid_token(access->secrets[0], LIMIT_ACCESS_SECRET_BYTES) ||
         access_rules_parse(access->rules, &key, &error) != ST_OK)
         return ST_INVALID;
-    if (b->state->access.count >= LIMIT_ACCESS_KEYS &&
+    if ((b->state->access.count >= LIMIT_ACCESS_KEYS ||
+         b->state->next_key == UINT32_MAX) &&
         access_find(b->state, access->id) == NULL)
         return ST_RANGE;
     struct record record;
     record.type = RECORD_ACCESS_SET;
     record.queue = 0;
     record.access = *access;
+    record.access.quotas.is_exempt =
+        (access_permissions(&key, slice_from_text("*")) & ACCESS_ADMIN) != 0;
     if (!record_decodes(&record))
         return ST_CORRUPT;
     /* Copy the id, because it may be borrowed from the key that the record replaces. */

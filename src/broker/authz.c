@@ -27,12 +27,12 @@ find_key(const struct broker *b, const struct login_fields *login)
 }
 
 bool
-authz_check_key(const struct broker *b,
-                struct client *c,
-                const struct login_fields *login)
+authz_check_key(struct broker *b, struct client *c, const struct login_fields *login)
 {
-    if (find_key(b, login) == NULL)
+    const struct record_access *key = find_key(b, login);
+    if (key == NULL)
         return false;
+    client_set_key(b, c, key->number);
     c->key_login = mem_alloc(sizeof *login);
     *c->key_login = *login;
     return true;
@@ -53,8 +53,10 @@ authz_permissions_of(const struct broker *b,
     }
     const struct record_access *key = find_key(b, c->key_login);
     if (key != NULL)
-        access_fill_key(ret_key,
-                        &(struct record_access){.id = key->id, .rules = key->rules});
+        access_fill_key(ret_key, &(struct record_access){.id = key->id,
+                                                         .rules = key->rules,
+                                                         .quotas = key->quotas,
+                                                         .number = key->number});
 }
 
 uint64_t

@@ -18,10 +18,9 @@ struct client;
 struct login_secret;
 
 /* Returns true if the login has the id and a valid secret of an access
- * key. In that case, stores a copy of the credentials in the client. */
-bool authz_check_key(const struct broker *b,
-                     struct client *c,
-                     const struct login_fields *login);
+ * key. In that case, stores the key's number and a copy of the credentials in the client. */
+bool
+authz_check_key(struct broker *b, struct client *c, const struct login_fields *login);
 /* Stores the client's current permissions in ret_key, in the form of an access key
  * without secrets. If the client logged in with queue credentials, that key has no
  * id. */

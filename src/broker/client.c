@@ -63,6 +63,19 @@ client_find_verifying(struct broker *b, uint64_t number)
     return c != NULL && c->phase == CLIENT_VERIFYING ? c : NULL;
 }
 
+void
+client_set_key(struct broker *b, struct client *c, uint32_t key)
+{
+    struct tenant *old = c->tenant;
+    c->key = key;
+    c->tenant = tenant_get(tenant_of_key(b->state, key, c->lq->queue));
+    tenant_put(b->state, old);
+    if (c->login == NULL)
+        return;
+    c->login->login->login_token.key = key;
+    c->login->login->login_token.tenant = tenant_number(key, c->lq->queue);
+}
+
 struct client *
 client_new(struct broker *b,
            struct leader_queue *lq,
@@ -88,6 +101,7 @@ client_new(struct broker *b,
         .secret_expiry = {.kind = TIMER_SECRET, .owner = c},
     };
     assert((unsigned)c->role < ROLE_COUNT && (unsigned)c->type < QUEUE_TYPE_COUNT);
+    client_set_key(b, c, reattach_state->login_token.key);
     map_insert(&b->clients, &c->in_clients,
                hash_name((struct client_name){c->origin, c->id}));
     list_push_back(&lq->clients, &c->in_leader_queue);
@@ -98,14 +112,18 @@ client_new(struct broker *b,
 struct client *
 client_log_in(struct broker *b, struct leader_queue *lq, struct request *login)
 {
+    struct login_token *token = &login->login->login_token;
+    token->queue = lq->queue->number;
+    token->key = login->login->link.name_size > 0 ? login->login->link.key : KEY_NONE;
+    token->tenant = tenant_number(token->key, lq->queue);
     const struct reattach_state reattach_state = {
+        .login_token = *token,
         .role = login->login->role,
         .type = login->login->type,
         .is_link = login->login->link.name_size > 0,
         .is_extended = login->login->is_extended,
     };
     struct client *c = client_new(b, lq, &login->rpc, &reattach_state);
-    login->login->login_token.queue = lq->queue->number;
     if (c->is_link) {
         client_open(c);
     } else {
@@ -185,6 +203,7 @@ client_free(struct broker *b, struct client *c)
     if (c->login != NULL)
         rpc_free(&c->login->rpc);
     mem_free_secret(c->key_login);
+    tenant_put(b->state, c->tenant);
     bytes_fini(&c->buffered_replies);
     mem_free(c);
 }

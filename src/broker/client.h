@@ -31,6 +31,9 @@ struct client *client_new(struct broker *b,
  * the request. */
 struct client *
 client_log_in(struct broker *b, struct leader_queue *lq, struct request *login);
+/* Sets the client's access key number and its tenant, also in the login token of a pending login.
+ * The client must be in phase CLIENT_VERIFYING. */
+void client_set_key(struct broker *b, struct client *c, uint32_t key);
 /* Marks the client as logged in and adds it to the queue's counts. */
 void client_open(struct client *c);
 /* Sets the number of bytes in the client's presettled (at-most-once) deliveries that

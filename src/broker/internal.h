@@ -33,6 +33,7 @@
 #include "broker/pager.h"
 #include "broker/parked.h"
 #include "broker/poller.h"
+#include "broker/quota.h"
 #include "broker/rejections.h"
 #include "broker/scan_window.h"
 #include "broker/timer.h"
@@ -201,6 +202,11 @@ struct client {
     struct bytes
         buffered_replies; /* Replies that are not logged yet (broker/reply_log.h). */
     struct leader_queue *lq;
+    /* The number of the client's access key, KEY_ANONYMOUS, or KEY_NONE for a queue password. */
+    uint32_t key;
+    /* A reference to the tenant that the client is charged to. It is the queue's tenant unless
+     * the client uses an access key or is anonymous. */
+    struct tenant *tenant;
     /* The consumer of a subscriber in distribute mode, otherwise NULL. */
     struct consumer *consumer;
     struct producer *producer; /* The producer of a publisher, or NULL. */

@@ -95,13 +95,29 @@ operate_has_queue_ids(const struct broker *b, uint32_t count)
     return b->state->next_queue <= UINT32_MAX - count;
 }
 
+/* An access key with the admin permission on * and no explicit quota acts as the operator. Its
+ * queues get no owner, because the clients with their passwords would otherwise be unlimited. */
+struct tenant *
+operate_creator(const struct broker *b)
+{
+    if (b->actor.kind == ACTOR_ANONYMOUS)
+        return b->state->anonymous;
+    struct tenant *t =
+        b->actor.kind == ACTOR_KEY
+            ? tenant_find(b->state, slice_of(b->actor.name, b->actor.name_size))
+            : NULL;
+    return t != NULL && t->quotas.is_exempt && t->quotas.explicit_mask == 0 ? NULL : t;
+}
+
 static void
-init_create_record(const struct state *s,
+init_create_record(const struct broker *b,
                    const struct queue_spec *spec,
                    struct record *record)
 {
+    const struct tenant *owner = operate_creator(b);
     record->type = RECORD_QUEUE_CREATE;
-    record->queue = s->next_queue;
+    record->queue = b->state->next_queue;
+    record->create.owner = slice_from_text(owner == NULL ? "" : owner->id);
     record->create.name = spec->name;
     record->create.tier = spec->tier;
     memcpy(record->create.settings, spec->settings, sizeof spec->settings);
@@ -122,7 +138,7 @@ operate_check_queue(const struct broker *b, const struct queue_spec *spec)
     if (s->queue_count >= LIMIT_QUEUES || !operate_has_queue_ids(b, 1))
         return ST_RANGE;
     struct record record;
-    init_create_record(s, spec, &record);
+    init_create_record(b, spec, &record);
     if (!record_decodes(&record))
         return ST_CORRUPT;
     return b->is_full ? ST_FULL : ST_OK;
@@ -133,7 +149,7 @@ operate_create_queue(struct broker *b, const struct queue_spec *spec)
 {
     struct state *s = b->state;
     struct record record;
-    init_create_record(s, spec, &record);
+    init_create_record(b, spec, &record);
     /* The batch's timestamp becomes the queue's created_ms, so it must be current. */
     batch_begin_now(b, true);
     operate_apply(b, &record);
@@ -313,6 +329,7 @@ broker_admin_request(struct broker *b, struct slice name, struct request *r)
     struct client temporary = {
         .id = r->rpc.conn,
         .lq = leader_queue_of(q),
+        .tenant = q->tenant,
         .phase = CLIENT_OPEN,
         .type = QUEUE_DISTRIBUTE,
         .role = ROLE_ADMIN,

@@ -84,6 +84,9 @@ broker_admin_request(struct broker *b, struct slice name, struct request *r) MUS
  * audit event, applies it to the state and adds it to the open batch. Returns the
  * number of that batch. Private to src/broker. */
 uint64_t operate_apply(struct broker *b, const struct record *record);
+/* Returns the tenant that owns the queues which the current actor (broker/audit.h) creates, or
+ * NULL if they get no owner. */
+struct tenant *operate_creator(const struct broker *b);
 /* Returns true if count more queue ids can be assigned. An id is never reused. */
 bool operate_has_queue_ids(const struct broker *b, uint32_t count);
 /* Checks whether a queue can be created, with the errors of broker_create_queue().

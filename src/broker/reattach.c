@@ -35,7 +35,7 @@ has_session(const struct reattach_state *s)
  * may have been revoked, and the previous leader's command to close the connection may
  * have been lost in the failover. */
 static bool
-is_still_valid(const struct broker *b, struct client *c, const struct reattach *a)
+is_still_valid(struct broker *b, struct client *c, const struct reattach *a)
 {
     const struct queue *q = c->lq->queue;
     const struct previous_login *previous = &q->previous_logins[c->role];

@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "queue/record_check.h"
+#include "queue/tenant.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -28,6 +29,16 @@ void
 access_init(struct state *s)
 {
     tree_init(&s->access, compare_nodes);
+    map_init(&s->access_by_number);
+    s->next_key = KEY_FIRST;
+}
+
+void
+access_free(struct state *s, struct stored_access *access)
+{
+    if (access != NULL)
+        tenant_put(s, access->tenant);
+    mem_free_secret(access);
 }
 
 void
@@ -36,8 +47,9 @@ access_fini(struct state *s)
     struct tree_node *node;
     while ((node = tree_first(&s->access)) != NULL) {
         tree_remove(&s->access, node);
-        mem_free_secret(CONTAINER_OF(node, struct stored_access, in_access));
+        access_free(s, CONTAINER_OF(node, struct stored_access, in_access));
     }
+    map_fini(&s->access_by_number);
 }
 
 static struct stored_access *
@@ -53,6 +65,21 @@ access_find(const struct state *s, struct slice id)
     return find(s, id);
 }
 
+static bool
+has_number(const void *key, const struct map_node *node)
+{
+    return CONTAINER_OF(node, struct stored_access, in_by_number)->fields.number ==
+           *(const uint32_t *)key;
+}
+
+/* Key numbers are consecutive and clients cannot choose them, so they are their own hash. */
+const struct stored_access *
+access_find_number(const struct state *s, uint32_t number)
+{
+    struct map_node *node = map_find(&s->access_by_number, number, &number, has_number);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct stored_access, in_by_number);
+}
+
 static struct slice
 copy_to(uint8_t **at, struct slice from)
 {
@@ -64,28 +91,48 @@ copy_to(uint8_t **at, struct slice from)
 }
 
 static struct stored_access *
-access_new(const struct record_access *fields)
+access_new(struct state *s, const struct record_access *fields, uint32_t number)
 {
     size_t size = fields->id.size + fields->secrets[0].size + fields->secrets[1].size +
                   fields->rules.size;
     struct stored_access *access = mem_calloc(1, sizeof *access + size);
     uint8_t *at = access->bytes;
+    access->fields = *fields;
+    access->fields.number = number;
     access->fields.id = copy_to(&at, fields->id);
     access->fields.secrets[0] = copy_to(&at, fields->secrets[0]);
     access->fields.secrets[1] = copy_to(&at, fields->secrets[1]);
     access->fields.rules = copy_to(&at, fields->rules);
-    access->fields.until_ms = fields->until_ms;
+    access->tenant = tenant_acquire(s, fields->id);
     return access;
 }
 
-void
+/* Removes the key `old` from the state and inserts the key `now`. Either may be NULL. */
+static void
 access_replace(struct state *s, struct stored_access *old, struct stored_access *now)
 {
-    if (old != NULL)
+    if (old != NULL) {
         tree_remove(&s->access, &old->in_access);
-    if (now != NULL)
+        map_remove(&s->access_by_number, &old->in_by_number);
+        old->tenant->key = NULL;
+        old->tenant->quotas = (struct quotas){.is_exempt = false};
+    }
+    if (now != NULL) {
         tree_insert(&s->access, &now->in_access);
+        map_insert(&s->access_by_number, &now->in_by_number, now->fields.number);
+        now->tenant->key = now;
+        now->tenant->quotas = now->fields.quotas;
+    }
     s->access_version++;
+}
+
+void
+access_undo(struct state *s, struct stored_access *old, struct stored_access *now)
+{
+    access_replace(s, now, old);
+    if (old == NULL)
+        s->next_key--;
+    access_free(s, now);
 }
 
 static void
@@ -94,7 +141,7 @@ change(struct state *s, struct stored_access *old, struct stored_access *now)
     struct undo_record *undo = undo_log_add(s, UNDO_ACCESS);
     access_replace(s, old, now);
     if (undo == NULL) {
-        mem_free_secret(old);
+        access_free(s, old);
         return;
     }
     undo->access.old = old;
@@ -107,7 +154,14 @@ access_set(struct state *s, const struct record_access *fields)
     struct stored_access *old = find(s, fields->id);
     assert((old != NULL || s->access.count < LIMIT_ACCESS_KEYS) &&
            "a snapshot cannot hold more access keys");
-    change(s, old, access_new(fields));
+    change(s, old,
+           access_new(s, fields, old != NULL ? old->fields.number : s->next_key++));
+}
+
+void
+access_load(struct state *s, const struct record_access *fields)
+{
+    access_replace(s, NULL, access_new(s, fields, fields->number));
 }
 
 void
@@ -144,6 +198,11 @@ access_encode(struct bytes *out, const struct record_access *fields)
     bytes_put_u64(out, fields->until_ms);
     bytes_put_u16(out, (uint16_t)fields->rules.size);
     bytes_put_slice(out, fields->rules);
+    bytes_put_u8(out, fields->quotas.is_exempt);
+    bytes_put_u16(out, fields->quotas.explicit_mask);
+    for (unsigned id = 0; id < QUOTA_COUNT; id++)
+        if (quota_get(&fields->quotas, id) != QUOTA_AUTO)
+            bytes_put_u64(out, fields->quotas.values[id]);
 }
 
 void
@@ -157,6 +216,14 @@ access_decode(struct reader *r, struct record_access *ret_fields)
     ret_fields->until_ms = read_u64(r);
     uint16_t size = read_u16(r);
     ret_fields->rules = read_slice(r, size);
+    ret_fields->number = KEY_NONE;
+    uint8_t is_exempt = read_u8(r);
+    r->bad |= is_exempt > 1;
+    ret_fields->quotas =
+        (struct quotas){.is_exempt = is_exempt == 1, .explicit_mask = read_u16(r)};
+    for (unsigned id = 0; id < QUOTA_COUNT; id++)
+        if (quota_get(&ret_fields->quotas, id) != QUOTA_AUTO)
+            ret_fields->quotas.values[id] = read_u64(r);
     if (!record_access_is_valid(ret_fields))
         r->bad = true;
 }

@@ -8,7 +8,9 @@
 
 /* An immutable access key. A change replaces the entire struct. */
 struct stored_access {
-    struct tree_node in_access;  /* The node in state->access. */
+    struct tree_node in_access; /* The node in state->access. */
+    struct map_node in_by_number;
+    struct tenant *tenant;       /* A reference to the tenant with the key's id. */
     struct record_access fields; /* The slices point into bytes[]. */
     uint8_t bytes[];
 };
@@ -20,19 +22,26 @@ void access_init(struct state *s);
 void access_fini(struct state *s);
 /* Returns the access key with this id, or NULL if there is none. */
 const struct stored_access *access_find(const struct state *s, struct slice id);
+/* Returns the access key with this number, or NULL if there is none. Takes constant time. */
+const struct stored_access *access_find_number(const struct state *s, uint32_t number);
 
 /* --- Internal to src/queue --- */
 
 /* Creates an access key from a copy of `fields`, or replaces the key that has the same
- * id. */
+ * id. A new key gets the next number, and a replacement keeps the number. */
 void access_set(struct state *s, const struct record_access *fields);
+
+/* Adds an access key from a snapshot, with the number in `fields`. Its id and number must be unused. */
+void access_load(struct state *s, const struct record_access *fields);
+
+/* Wipes and frees an access key that is not in the state. `access` may be NULL. */
+void access_free(struct state *s, struct stored_access *access);
+
+/* Reverses access_set() or access_delete(), which replaced `old` with `now`. */
+void access_undo(struct state *s, struct stored_access *old, struct stored_access *now);
 
 /* Deletes the access key with this id, which must exist. */
 void access_delete(struct state *s, struct slice id);
-/* Removes the key `old` from the state's access keys and inserts the key `now`. Either
- * may be NULL. Frees nothing and adds no undo record. */
-void
-access_replace(struct state *s, struct stored_access *old, struct stored_access *now);
 
 /* Appends an access key in the encoding that records and snapshots share. */
 void access_encode(struct bytes *out, const struct record_access *fields);

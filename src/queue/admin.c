@@ -13,6 +13,7 @@
 #include "queue/backlog_internal.h"
 #include "queue/index.h"
 #include "queue/stats_history.h"
+#include "queue/tenant.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -30,6 +31,7 @@ queue_create(struct state *s,
     assert(state_queue_by_name(s, create->name) == NULL &&
            "a queue with this name already exists");
     struct queue *q = queue_new(number);
+    tenant_adopt(s, q, create->owner);
     q->tier = create->tier;
     memcpy(q->name, create->name.data, create->name.size);
     q->created_ms = q->changed_ms = now_ms;

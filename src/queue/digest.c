@@ -19,6 +19,7 @@
 #include "queue/stats_history.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
+#include "queue/tenant.h"
 #include "queue/topic.h"
 
 uint64_t
@@ -66,6 +67,8 @@ mix_queue(uint64_t h, const struct queue *q)
                           (uint64_t)q->tier);
     h = digest_mix_bytes(h, slice_from_text(q->name));
     h = digest_mix(h, q->created_ms);
+    if (q->tenant->queue == 0)
+        h = digest_mix_bytes(h, slice_from_text(q->tenant->id));
     h = digest_mix(h, q->changed_ms);
     for (unsigned i = 0; i < SETTING_COUNT; i++)
         h = digest_mix(h, q->settings[i]);
@@ -99,6 +102,9 @@ mix_access(uint64_t h, const struct record_access *access)
     h = digest_mix_bytes(h, access->secrets[0]);
     h = digest_mix_bytes(h, access->secrets[1]);
     h = digest_mix(h, access->until_ms);
+    h = digest_mix(h, (uint64_t)access->quotas.is_exempt << 32 | access->number);
+    for (unsigned id = 0; id < QUOTA_COUNT; id++)
+        h = digest_mix(h, quota_get(&access->quotas, id));
     return digest_mix_bytes(h, access->rules);
 }
 
@@ -110,6 +116,8 @@ digest_frame(const struct state *s)
     h = digest_mix(h, s->epoch_floor_ms);
     h = digest_mix(h, (uint64_t)s->next_queue << 32 | s->queue_count);
     h = digest_mix(h, s->format_version);
+    if (s->next_key != KEY_FIRST)
+        h = digest_mix(h, s->next_key);
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))
         h = mix_access(h, &CONTAINER_OF(n, struct stored_access, in_access)->fields);
     LIST_FOREACH (node, &s->queues)

@@ -29,6 +29,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/ops.h \
 	src/queue/pool.c \
 	src/queue/producer.c src/queue/producer.h \
+	src/queue/quota_fields.h \
 	src/queue/record.c src/queue/record.h \
 	src/queue/record_check.c src/queue/record_check.h \
 	src/queue/record_fields.h \
@@ -48,6 +49,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/stored_message.c src/queue/stored_message.h \
 	src/queue/subscription.c src/queue/subscription.h \
 	src/queue/task.c src/queue/task.h \
+	src/queue/tenant.c src/queue/tenant.h \
 	src/queue/topic.c src/queue/topic.h \
 	src/queue/topic_fields.h \
 	src/queue/undo.c src/queue/undo.h \

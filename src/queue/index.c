@@ -22,6 +22,7 @@
 #include "queue/shared.h"
 #include "queue/stats_history.h"
 #include "queue/subscription.h"
+#include "queue/tenant.h"
 #include "queue/topic.h"
 #include "queue/waiting.h"
 
@@ -430,6 +431,7 @@ index_add_queue(struct state *s, struct queue *q)
     s->producers_bytes += q->producers_bytes;
     q->pins++;
     s->queue_count++;
+    q->tenant->usage[QUOTA_QUEUES]++;
     q->changed = ++s->queue_cache_version;
 }
 
@@ -446,6 +448,7 @@ index_remove_queue(struct state *s, struct queue *q)
     q->is_deleted = true;
     raise_max_id(&s->max_untracked_id, &q->max_moved_id);
     s->queue_count--;
+    q->tenant->usage[QUOTA_QUEUES]--;
     if (q->subscription != NULL) {
         list_remove(&q->subscription->in_topic);
         q->subscription->topic->topic->subscription_count--;
@@ -523,5 +526,6 @@ queue_unpin(struct state *s, struct queue *q)
     map_fini(&q->by_prev);
     stats_history_free(q->stats);
     stats_history_free(q->usage);
+    tenant_put(s, q->tenant);
     mem_free(q);
 }

@@ -18,6 +18,7 @@ struct stats_history;
 struct message_key_group;
 struct keys;
 struct task_list;
+struct tenant;
 struct subscription;
 struct topic;
 struct msg_history;
@@ -250,6 +251,9 @@ struct queue {
     uint32_t pins;
     enum queue_tier tier;
     char name[LIMIT_QUEUE_NAME_BYTES + 1];
+    /* A reference to the queue's owner, or to a tenant of its own if it has no owner
+     * (queue/tenant.h). It is never NULL and never changes. */
+    struct tenant *tenant;
     uint64_t created_ms;
     uint64_t changed_ms; /* The time of the last settings change. */
     uint64_t settings[SETTING_COUNT];

@@ -143,6 +143,7 @@ put_create(struct bytes *out, const struct record_queue_create *create)
     settings_put(out, create->settings);
     for (int i = 0; i < ROLE_COUNT; i++)
         login_secret_encode(out, &create->logins[i]);
+    bytes_put_slice(out, create->owner);
 }
 
 static void
@@ -522,6 +523,7 @@ get_create(struct reader *r, struct record_queue_create *create)
         return status;
     for (int i = 0; i < ROLE_COUNT; i++)
         login_secret_decode(r, &create->logins[i]);
+    create->owner = read_slice(r, reader_left(r));
     return ST_OK;
 }
 

@@ -38,10 +38,11 @@ is_cursor(struct cursor cursor)
     return is_number(cursor.position) && is_number(cursor.sequence);
 }
 
-static bool
-is_access_id(struct slice id)
+bool
+record_is_access_id(struct slice id)
 {
-    return id.size > 0 && id.size <= LIMIT_ACCESS_ID_BYTES;
+    return id.size > 0 && id.size <= LIMIT_ACCESS_ID_BYTES &&
+           memchr(id.data, '\0', id.size) == NULL;
 }
 
 bool
@@ -79,7 +80,12 @@ record_producer_is_valid(const struct record_producer *producer)
 bool
 record_access_is_valid(const struct record_access *access)
 {
-    return is_access_id(access->id) &&
+    for (unsigned id = 0; id < QUOTA_COUNT; id++)
+        if (access->quotas.values[id] > QUOTA_MAX &&
+            access->quotas.values[id] != QUOTA_UNLIMITED)
+            return false;
+    return record_is_access_id(access->id) &&
+           access->quotas.explicit_mask >> QUOTA_COUNT == 0 &&
            access->secrets[0].size <= LIMIT_ACCESS_SECRET_BYTES &&
            access->secrets[1].size <= LIMIT_ACCESS_SECRET_BYTES &&
            access->rules.size <= LIMIT_ACCESS_RULES_BYTES &&
@@ -124,7 +130,8 @@ create_is_valid(const struct record_queue_create *create)
     for (int i = 0; i < ROLE_COUNT; i++)
         if (create->logins[i].username_size > LIMIT_USERNAME_BYTES)
             return false;
-    return create->tier <= TIER_DEV && create->name.size > 0 &&
+    return (create->owner.size == 0 || record_is_access_id(create->owner)) &&
+           create->tier <= TIER_DEV && create->name.size > 0 &&
            create->name.size <= LIMIT_QUEUE_NAME_BYTES &&
            memchr(create->name.data, '\0', create->name.size) == NULL;
 }
@@ -240,7 +247,7 @@ fields_are_valid(const struct record *record)
     case RECORD_ACCESS_SET:
         return record_access_is_valid(&record->access);
     case RECORD_ACCESS_DELETE:
-        return is_access_id(record->access.id);
+        return record_is_access_id(record->access.id);
     case RECORD_QUEUE_CREATE: /* The queue id plus 1 must fit in state.next_queue. */
         return record->queue != UINT32_MAX && create_is_valid(&record->create);
     case RECORD_LOGIN_SET:

@@ -21,6 +21,9 @@ bool record_producer_is_valid(const struct record_producer *producer);
 /* Returns true if the fields of an access key are within their ranges. */
 bool record_access_is_valid(const struct record_access *access);
 
+/* Returns true if the id of an access key or tenant has a valid size and no NUL byte. */
+bool record_is_access_id(struct slice id);
+
 /* Returns true if the fields of an event are within their ranges. */
 bool record_event_is_valid(const struct record_event *event);
 

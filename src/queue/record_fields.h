@@ -9,6 +9,7 @@
 #include "queue/event_fields.h"
 #include "queue/login.h"
 #include "queue/message_fields.h"
+#include "queue/quota_fields.h"
 #include "queue/settings.h"
 #include "queue/topic_fields.h"
 
@@ -95,6 +96,8 @@ struct record_queue_create {
     enum queue_tier tier;
     uint64_t settings[SETTING_COUNT];
     struct login_secret logins[ROLE_COUNT];
+    /* The id of the tenant that owns the queue (queue/tenant.h), or empty if it has no owner. */
+    struct slice owner;
 };
 
 /* In an encoded LOGIN_SET record, this bit of the role byte is set if the record
@@ -218,6 +221,9 @@ struct record_access {
     uint64_t until_ms; /* The expiry of the previous secret, or 0 if there is none. */
     /* The key's permission rules as text, for access_rules_parse(). */
     struct slice rules;
+    struct quotas quotas;
+    /* The key's number. Records do not contain it. The state assigns it to a new key. */
+    uint32_t number;
 };
 
 /* The selection rule of a bulk operation (queue/bulk.h). */

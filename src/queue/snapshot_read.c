@@ -23,11 +23,13 @@
 #include "queue/leased.h"
 #include "queue/message_history.h"
 #include "queue/producer.h"
+#include "queue/record_check.h"
 #include "queue/shared.h"
 #include "queue/snapshot_format.h"
 #include "queue/stats_history.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
+#include "queue/tenant.h"
 #include "queue/topic.h"
 #include "queue/waiting.h"
 
@@ -214,20 +216,30 @@ load_header(struct snapshot_loader *l, struct slice unit)
 }
 
 static enum status
+load_next_key(struct state *s, struct reader *r)
+{
+    bool is_first = s->next_key == KEY_FIRST;
+    s->next_key = read_u32(r);
+    return reader_done(r) && is_first && s->next_key > KEY_FIRST ? ST_OK : ST_CORRUPT;
+}
+
+static enum status
 load_access(struct snapshot_loader *l, struct reader *r)
 {
     struct state *s = l->state;
     struct record_access access;
     access_decode(r, &access);
+    access.number = read_u32(r);
     if (!reader_done(r) || l->queue != NULL || s->access.count >= LIMIT_ACCESS_KEYS ||
-        access_find(s, access.id) != NULL)
+        access_find(s, access.id) != NULL || access.number < KEY_FIRST ||
+        access.number >= s->next_key || access_find_number(s, access.number) != NULL)
         return ST_CORRUPT;
-    access_set(s, &access);
+    access_load(s, &access);
     return ST_OK;
 }
 
 static enum status
-read_queue_body(struct reader *r, struct queue *q)
+read_queue_body(struct state *s, struct reader *r, struct queue *q)
 {
     uint8_t tier = read_u8(r);
     uint8_t name_size = read_u8(r);
@@ -245,9 +257,14 @@ read_queue_body(struct reader *r, struct queue *q)
         return status;
     for (int i = 0; i < ROLE_COUNT; i++)
         login_secret_decode(r, &q->logins[i]);
-    q->is_paused = reader_left(r) > 0;
-    if (q->is_paused && read_u8(r) != 1)
+    bool has_pause = reader_left(r) > 0;
+    uint8_t is_paused = has_pause ? read_u8(r) : 0;
+    struct slice owner = read_slice(r, reader_left(r));
+    if (is_paused > 1 ||
+        (owner.size == 0 ? has_pause && !is_paused : !record_is_access_id(owner)))
         return ST_CORRUPT;
+    q->is_paused = is_paused;
+    tenant_adopt(s, q, owner);
     bool is_valid = reader_done(r) && strlen(q->name) == name_size &&
                     q->created_ms < RECORD_TIME_LIMIT &&
                     q->changed_ms < RECORD_TIME_LIMIT &&
@@ -266,7 +283,7 @@ load_queue(struct snapshot_loader *l, struct reader *r)
         s->queue_count >= LIMIT_QUEUES)
         return ST_CORRUPT;
     struct queue *q = queue_new(number);
-    enum status status = read_queue_body(r, q);
+    enum status status = read_queue_body(s, r, q);
     if (status == ST_OK && state_queue_by_name(s, slice_from_text(q->name)) != NULL)
         status = ST_CORRUPT;
     if (status != ST_OK) {
@@ -466,6 +483,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return snapshot_event_get(l->state, &r);
     case SNAPSHOT_NOTIFIED:
         return snapshot_notified_get(l->queue, &r);
+    case SNAPSHOT_NEXT_KEY:
+        return load_next_key(l->state, &r);
     case SNAPSHOT_ACCESS:
         return load_access(l, &r);
     case SNAPSHOT_DEDUP:

@@ -34,6 +34,7 @@
 #include "queue/stats_history.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
+#include "queue/tenant.h"
 #include "queue/topic.h"
 
 #include <assert.h>
@@ -234,8 +235,9 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
     settings_put(b, q->settings);
     for (int i = 0; i < ROLE_COUNT; i++)
         login_secret_encode(b, &q->logins[i]);
-    if (q->is_paused)
-        bytes_put_u8(b, 1);
+    if (q->is_paused || q->tenant->queue == 0)
+        bytes_put_u8(b, q->is_paused);
+    bytes_put_text(b, q->tenant->id);
     write_frame(snapshot, SNAPSHOT_QUEUE, slice_of(NULL, 0));
     snapshot->counts.queues++;
     if (q->topic != NULL)
@@ -277,8 +279,15 @@ write_header(struct snapshot *snapshot, const struct state *s)
     assert(b->size == SNAPSHOT_HEADER_BYTES);
     write_bytes(snapshot, b->data, b->size);
     bytes_clear(b);
+    if (s->next_key != KEY_FIRST) {
+        bytes_put_u32(b, s->next_key);
+        write_frame(snapshot, SNAPSHOT_NEXT_KEY, slice_of(NULL, 0));
+    }
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
-        access_encode(b, &CONTAINER_OF(n, struct stored_access, in_access)->fields);
+        const struct record_access *key =
+            &CONTAINER_OF(n, struct stored_access, in_access)->fields;
+        access_encode(b, key);
+        bytes_put_u32(b, key->number);
         write_frame(snapshot, SNAPSHOT_ACCESS, slice_of(NULL, 0));
     }
     for (const struct stored_event *e = events_after(s, 0); e != NULL;

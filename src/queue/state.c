@@ -7,6 +7,7 @@
 #include "queue/events.h"
 #include "queue/format_version.h"
 #include "queue/index.h"
+#include "queue/tenant.h"
 #include "queue/undo.h"
 
 #include <assert.h>
@@ -19,6 +20,7 @@ state_new(void)
     map_init(&s->by_name);
     map_init(&s->by_number);
     tree_init(&s->names, queue_compare_names);
+    tenants_init(s);
     access_init(s);
     s->events = events_new();
     s->next_queue = 1;
@@ -46,6 +48,7 @@ state_free(struct state *s)
     map_fini(&s->by_name);
     map_fini(&s->by_number);
     access_fini(s);
+    tenants_fini(s);
     events_free(s->events);
     message_pool_fini(&s->pool);
     mem_free(s);

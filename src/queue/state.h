@@ -81,6 +81,11 @@ struct state {
     struct map by_number;
     struct tree names;  /* The queues, ordered by name. */
     struct tree access; /* The access keys (queue/access.h). */
+    struct map access_by_number;
+    uint32_t next_key;   /* The number for the next new access key. */
+    struct list tenants; /* All tenants (queue/tenant.h), in no particular order. */
+    struct map tenants_by_id;
+    struct tenant *anonymous; /* The tenant of anonymous AMQP clients. */
     struct message_pool pool;
     uint32_t queue_count;
     /* The memory that the resident messages of all queues use, except for the topic message data

@@ -197,7 +197,7 @@ forget(struct state *s, const struct undo_record *undo)
         mem_free(undo->login.old);
         break;
     case UNDO_ACCESS:
-        mem_free_secret(undo->access.old);
+        access_free(s, undo->access.old);
         break;
     case UNDO_TEXT:
         blob_put(undo->text.old);
@@ -344,8 +344,7 @@ undo_one(struct state *s, const struct undo_record *undo)
         s->epoch_floor_ms = undo->epoch.old_floor_ms;
         break;
     case UNDO_ACCESS:
-        access_replace(s, undo->access.now, undo->access.old);
-        mem_free_secret(undo->access.now);
+        access_undo(s, undo->access.old, undo->access.now);
         break;
     case UNDO_DEDUP:
         undo_dedup(s, undo->dedup.queue, undo->dedup.dedup, undo->dedup.is_new);

@@ -4,7 +4,6 @@
 #include "rpc/access.h"
 
 #include "base/mem.h"
-#include "queue/record_fields.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -22,8 +21,9 @@ static const struct {
 struct access_keys *
 access_keys_new(uint32_t count)
 {
-    struct access_keys *set =
-        mem_calloc(1, sizeof *set + (size_t)count * sizeof set->keys[0]);
+    struct access_keys *set = mem_calloc(
+        1, sizeof *set + (size_t)count * (sizeof set->keys[0] + sizeof(void *)));
+    set->by_number = (const struct access_key **)(void *)&set->keys[count];
     atomic_init(&set->refs, 1);
     set->count = count;
     return set;
@@ -41,10 +41,21 @@ compare_keys(const void *a, const void *b)
     return slice_compare(id_of(a), id_of(b));
 }
 
+static int
+compare_numbers(const void *a, const void *b)
+{
+    uint32_t x = (*(const struct access_key *const *)a)->number;
+    uint32_t y = (*(const struct access_key *const *)b)->number;
+    return (x > y) - (x < y);
+}
+
 void
 access_keys_sort(struct access_keys *set)
 {
     qsort(set->keys, set->count, sizeof set->keys[0], compare_keys);
+    for (uint32_t i = 0; i < set->count; i++)
+        set->by_number[i] = &set->keys[i];
+    qsort(set->by_number, set->count, sizeof(void *), compare_numbers);
 }
 
 struct access_keys *
@@ -73,6 +84,23 @@ access_key_find(const struct access_keys *set, struct slice id)
         if (order == 0)
             return &set->keys[middle];
         if (order < 0)
+            first = middle + 1;
+        else
+            end = middle;
+    }
+    return NULL;
+}
+
+const struct access_key *
+access_key_by_number(const struct access_keys *set, uint32_t number)
+{
+    size_t first = 0;
+    size_t end = set->count;
+    while (first < end) {
+        size_t middle = first + (end - first) / 2;
+        if (set->by_number[middle]->number == number)
+            return set->by_number[middle];
+        if (set->by_number[middle]->number < number)
             first = middle + 1;
         else
             end = middle;

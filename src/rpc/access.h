@@ -13,6 +13,7 @@
 
 #include "base/bytes.h"
 #include "base/limits.h"
+#include "queue/record_fields.h"
 
 #include <stdatomic.h>
 
@@ -56,6 +57,9 @@ struct access_key {
     /* The sizes of the current and the previous secret. 0 if that secret is absent. */
     uint8_t secret_size[2];
     uint8_t rule_count;
+    uint32_t
+        number; /* See KEY_FIRST. KEY_NONE for the permissions of a queue password. */
+    struct quotas quotas;
     /* The cluster time at which the previous secret, secret[1], expires. */
     uint64_t until_ms;
     char id[ACCESS_ID_BYTES];
@@ -69,6 +73,8 @@ struct access_keys {
     /* True if the keys may be stale, because this node has not caught up with a
      * leader. */
     bool may_be_old;
+    /* The keys sorted by number. The array is in the same allocation as the set. */
+    const struct access_key **by_number;
     struct access_key keys[]; /* Sorted by id. */
 };
 
@@ -88,6 +94,9 @@ void access_keys_put(struct access_keys *set);
 /* Returns the key with this id, borrowed from the set, or NULL. */
 const struct access_key *access_key_find(const struct access_keys *set,
                                          struct slice id);
+/* Returns the key with this number, borrowed from the set, or NULL. Takes logarithmic time. */
+const struct access_key *access_key_by_number(const struct access_keys *set,
+                                              uint32_t number);
 /* Returns the union of the permissions of all rules that match the queue name. */
 uint8_t access_permissions(const struct access_key *key, struct slice queue);
 

@@ -102,6 +102,7 @@ api_request_set_actor(struct api_request *api_request,
     if (api_request == NULL)
         return;
     struct slice id = slice_of(key->id, key->id_size);
+    api_request->key = key->number;
     if (api_request->operation >= API_QUEUE_CREATE) {
         actor_set(&api_request->actor, ACTOR_KEY, via, id);
     } else if (api_has_identity(api_request)) {

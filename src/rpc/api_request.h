@@ -157,6 +157,8 @@ struct api_request {
     /* The size of the name in `queue`. Every operation except LIST names a queue. */
     uint8_t queue_size;
     char queue[API_NAME_BYTES];
+    uint32_t
+        key; /* The number of the access key that signed the request, or KEY_NONE. */
     struct actor actor; /* For the audit log. Operations on messages need no actor. */
     struct access_verdict verdict;
     struct client_identity identity; /* See api_has_identity(). */

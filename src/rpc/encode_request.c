@@ -86,6 +86,7 @@ code_login(struct codec *c, struct login_fields *l)
 {
     CODE_TEXT(c, l->link.name, l->link.name_size);
     code_actor(c, &l->link.actor);
+    CODE(c, l->link.key);
     CODE(c, l->link.is_topic);
     CODE(c, l->link.may_create);
     CODE(c, l->link.is_presettled);
@@ -261,6 +262,7 @@ static void
 code_api(struct codec *c, struct api_request *api_request)
 {
     CODE(c, api_request->flags);
+    CODE(c, api_request->key);
     CODE_TEXT(c, api_request->queue, api_request->queue_size);
     code_verdict(c, &api_request->verdict);
     if (api_has_identity(api_request))

@@ -10,6 +10,7 @@
 #ifndef HF_RPC_ERROR_H
 #define HF_RPC_ERROR_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Classifies errors by how a client should react. */
@@ -25,6 +26,10 @@ enum failure_kind {
 };
 
 /* clang-format off */
+#define QUOTA_TEXT(quota, remedy)                                                      \
+    "Quota exceeded: " quota ". " remedy ", or ask an operator to raise the quota "    \
+    "with 'holdfastctl key set KEY " quota "=N'."
+
 #define FAILURES(X)                                                                    \
     /* Connecting and logging in */                                                    \
     X(FAILURE_JSON, 100, REQUEST, "Invalid json.")                                     \
@@ -236,7 +241,24 @@ enum failure_kind {
     X(FAILURE_NOT_NOW, 662, CONFLICT,                                                  \
       "The command is not possible in the current state.")                             \
     X(FAILURE_NEEDS_TASK, 663, REQUEST,                                                \
-      "Use the command dlq redrive for the dead letters of a subscription.")
+      "Use the command dlq redrive for the dead letters of a subscription.")           \
+    /* Quotas, in the order of enum quota_id (queue/quota_fields.h) */                 \
+    X(FAILURE_QUOTA_CONNECTIONS, 670, FULL,                                            \
+      QUOTA_TEXT("max-connections", "Close unused connections"))                       \
+    X(FAILURE_QUOTA_LINKS, 671, FULL,                                                  \
+      QUOTA_TEXT("max-links", "Detach unused links"))                                  \
+    X(FAILURE_QUOTA_LONG_POLLS, 672, FULL,                                             \
+      QUOTA_TEXT("max-long-polls", "Send fewer concurrent receive requests"))          \
+    X(FAILURE_QUOTA_QUEUES, 673, FULL,                                                 \
+      QUOTA_TEXT("max-queues", "Delete unused queues or topics"))                      \
+    X(FAILURE_QUOTA_STORED_BYTES, 674, FULL,                                           \
+      QUOTA_TEXT("max-stored-bytes", "Consume or purge messages"))                     \
+    X(FAILURE_QUOTA_PUBLISH_RATE, 675, FULL,                                           \
+      QUOTA_TEXT("max-publish-rate", "Publish more slowly"))                           \
+    X(FAILURE_QUOTA_PUBLISH_BYTES_RATE, 676, FULL,                                     \
+      QUOTA_TEXT("max-publish-bytes-rate", "Publish more slowly"))                     \
+    X(FAILURE_QUOTA_ADMIN_JOBS, 677, FULL,                                             \
+      QUOTA_TEXT("max-admin-jobs", "Wait for earlier commands to finish"))
 /* clang-format on */
 
 #define FAILURE_LINE(name, number, kind, text) name = number,
@@ -247,6 +269,23 @@ enum failure { FAILURES(FAILURE_LINE) };
  * new codes. */
 #define FAILURE_FIRST 100
 #define FAILURE_END   700
+
+#define FAILURE_QUOTA_FIRST FAILURE_QUOTA_CONNECTIONS
+#define FAILURE_QUOTA_LAST  FAILURE_QUOTA_ADMIN_JOBS
+
+/* Returns the error code for an exceeded quota, which is an enum quota_id. */
+static inline unsigned
+failure_of_quota(unsigned quota)
+{
+    return FAILURE_QUOTA_FIRST + quota;
+}
+
+/* Returns true if the code reports an exceeded quota. */
+static inline bool
+failure_is_quota(unsigned code)
+{
+    return code >= FAILURE_QUOTA_FIRST && code <= FAILURE_QUOTA_LAST;
+}
 
 /* Returns the kind of an error. An unknown code, for example from a newer server, is
  * treated as FAILURE_UNKNOWN. */

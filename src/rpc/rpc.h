@@ -341,6 +341,7 @@ struct link_fields {
     uint8_t name_size;
     char name[LIMIT_QUEUE_NAME_BYTES];
     struct actor actor;
+    uint32_t key;    /* The number of the client's access key, or KEY_ANONYMOUS. */
     bool is_topic;   /* True if the client addressed the name as a topic. */
     bool may_create; /* If set, the queue is created if it does not exist. */
     /* If set, messages are removed when they are delivered, without an ack. */
@@ -352,6 +353,11 @@ struct link_fields {
  * to a new leader. */
 struct login_token {
     uint32_t queue;
+    /* The number of the client's access key, KEY_ANONYMOUS, or KEY_NONE for a queue password. */
+    uint32_t key;
+    /* The tenant that the client is charged to. For a queue password, it is the key number of the
+     * queue's owner, or else TENANT_OF_QUEUE plus the queue number. Otherwise it equals `key`. */
+    uint64_t tenant;
     /* The fingerprint of the queue password. 0 for a link or a login with an access
      * key. */
     uint64_t login_fingerprint;

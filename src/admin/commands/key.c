@@ -123,7 +123,8 @@ handle_key_rotate(struct command *command)
     const struct record_access *old = find_key(command, command->args[0]);
     if (old == NULL)
         return;
-    struct record_access key = {.id = old->id, .rules = old->rules};
+    struct record_access key = {
+        .id = old->id, .rules = old->rules, .quotas = old->quotas};
     struct bytes text = {0};
     /* The key has no secret because it was restored from a backup without secrets. */
     if (old->secrets[0].size == 0) {

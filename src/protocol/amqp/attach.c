@@ -204,6 +204,17 @@ amqp_check_permission(const struct amqp *a, struct amqp_link *link)
                              : "The access key may not consume from this queue.");
 }
 
+/* Returns the number of the connection's access key, which the caller has just checked. */
+static uint32_t
+key_number(const struct amqp *a)
+{
+    if (a->identity.id_size == 0)
+        return KEY_ANONYMOUS;
+    return access_key_find(a->context->keys,
+                           slice_of(a->identity.id, a->identity.id_size))
+        ->number;
+}
+
 static void
 send_broker_login(struct amqp *a, struct amqp_link *link, struct slice performative)
 {
@@ -220,6 +231,7 @@ send_broker_login(struct amqp *a, struct amqp_link *link, struct slice performat
     IDENTITY_SET(identity->access_key, slice_of(a->identity.id, a->identity.id_size));
     IDENTITY_SET(identity->name, slice_from_text(a->client_name));
     IDENTITY_SET(identity->library, slice_from_text(a->client_library));
+    fields->key = key_number(a);
     fields->verdict = link->verdict;
     fields->is_topic = link->is_topic;
     fields->may_create = a->context->options.may_create;

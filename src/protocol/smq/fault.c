@@ -75,8 +75,13 @@ smq_fault_of(uint16_t failure)
         fault.code = SMQ_ARGUMENT;
         snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));
         break;
+    case FAILURE_QUEUES:
+    case FAILURE_QUOTA_QUEUES:
+        fault.code = SMQ_QUEUES;
+        snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));
+        break;
     default:
-        fault.code = SMQ_INTERNAL;
+        fault.code = failure_is_quota(failure) ? SMQ_THROTTLED : SMQ_INTERNAL;
         snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));
         break;
     }

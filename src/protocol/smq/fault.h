@@ -38,6 +38,8 @@
       "A queue name must have only letters, digits and -, and not begin with -.")      \
     X(QUEUE_LENGTH, "QueueNameLengthError", 400,                                       \
       "A queue name must have 1 to 120 characters.")                                   \
+    X(QUEUES, "QueueNumExceededLimit", 400, "There are too many queues.")              \
+    X(THROTTLED, "QpsLimitExceeded", 429, "A quota is exceeded. Retry later.")         \
     X(REQUEST, "BadRequest", 400, "The request cannot be answered.")                   \
     X(INTERNAL, "InternalError", 500, "Internal error.")
 /* clang-format on */
@@ -50,7 +52,7 @@ struct smq_fault {
     enum smq_code code;
     /* The error text for the client. If it is empty, the default text for `code` is
      * used. */
-    char text[160];
+    char text[192];
 };
 
 /* Returns the code's name as it appears in responses, such as "QueueNotExist". */

@@ -139,12 +139,15 @@ fault_of_code(uint16_t code)
     case FAILURE_PAUSED:
         return sqs_refuse(FAULT_UNSUPPORTED, failure_text(code));
     case FAILURE_DAY_LIMIT:
+    case FAILURE_QUOTA_QUEUES:
         return sqs_refuse(FAULT_OVER_LIMIT, failure_text(code));
     case FAILURE_DLQ_PERMISSION:
         return sqs_refuse(FAULT_DENIED, failure_text(code));
     case FAILURE_LABELS:
         return sqs_refuse(FAULT_PARAMETER, failure_text(code));
     default:
+        if (failure_is_quota(code))
+            return sqs_refuse(FAULT_THROTTLED, failure_text(code));
         return fault_of_kind(failure_kind(code));
     }
 }

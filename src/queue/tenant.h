@@ -1,0 +1,78 @@
+/* Defines tenants, which are the units whose usage the quotas limit (queue/quota_fields.h).
+ *
+ * A tenant is one of the following:
+ * - An access key id. The tenant includes the queues that were created with that id, and the
+ *   clients that use the passwords of those queues. It outlives the key while such queues
+ *   exist, so a key that is created again with the same id inherits their usage.
+ * - All anonymous AMQP clients, and the queues that they have created.
+ * - One queue without an owner, and the clients that use its passwords.
+ *
+ * Only the owner ids of queues and the quotas of keys are replicated. Every node derives its
+ * tenants from them. Core thread only. */
+#ifndef HF_QUEUE_TENANT_H
+#define HF_QUEUE_TENANT_H
+
+#include "queue/state.h"
+
+/* The id of the anonymous tenant. No access key id contains parentheses. */
+#define TENANT_ANONYMOUS_ID "(anonymous)"
+
+struct stored_access;
+
+struct tenant {
+    struct list_node in_tenants; /* The node in state->tenants. */
+    struct map_node in_by_id;    /* Not linked if the id is empty. */
+    uint32_t refs;
+    /* The access key's id, or TENANT_ANONYMOUS_ID. Empty for a queue without an owner. */
+    char id[LIMIT_ACCESS_ID_BYTES + 1];
+    uint32_t queue; /* If the id is empty, the number of the queue. Otherwise 0. */
+    /* The access key with this id, or NULL if there is none. */
+    const struct stored_access *key;
+    struct quotas quotas; /* A copy of the key's quotas. All automatic without a key. */
+    /* The current usage as far as this node knows it. The module that enforces a quota
+     * maintains its element. */
+    uint64_t usage[QUOTA_COUNT];
+    /* The requests that this node has rejected because of each quota (broker/quota.h). */
+    uint64_t rejected[QUOTA_COUNT];
+    /* The values of `rejected` when the node last logged them. */
+    uint64_t logged[QUOTA_COUNT];
+    /* The monotonic time at which the node last logged rejections for each quota, or 0. */
+    uint64_t logged_ms[QUOTA_COUNT];
+};
+
+/* Returns a reference to the tenant with this id, and creates the tenant if necessary. The id
+ * has 1 to LIMIT_ACCESS_ID_BYTES bytes. */
+struct tenant *tenant_acquire(struct state *s, struct slice id)
+    __attribute__((returns_nonnull));
+
+/* Returns the tenant with this id without adding a reference, or NULL. */
+struct tenant *tenant_find(const struct state *s, struct slice id);
+
+/* Adds a reference and returns t. The reference must be released before the state is freed. */
+struct tenant *tenant_get(struct tenant *t);
+
+/* Releases a reference, and frees the tenant if that was the last one. t may be NULL. */
+void tenant_put(struct state *s, struct tenant *t);
+
+/* Returns the tenant that is charged for a request with this key number on the queue q, without
+ * adding a reference. For KEY_NONE or a deleted key, that is the queue's tenant, or NULL if q is
+ * NULL. Takes constant time. */
+struct tenant *
+tenant_of_key(const struct state *s, uint32_t key, const struct queue *q);
+
+/* Returns the number by which other nodes and threads know the tenant of a client with this key
+ * number on the queue q. See login_token.tenant. */
+uint64_t tenant_number(uint32_t key, const struct queue *q);
+
+/* --- Internal to src/queue --- */
+
+/* Initializes the state's tenants, and creates the anonymous tenant. */
+void tenants_init(struct state *s);
+
+/* Frees the state's tenants, after its queues and access keys have been freed. */
+void tenants_fini(struct state *s);
+
+/* Sets the tenant of a new queue. `owner` is a tenant id, or is empty if the queue has no owner. */
+void tenant_adopt(struct state *s, struct queue *q, struct slice owner);
+
+#endif
