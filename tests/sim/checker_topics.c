@@ -132,21 +132,26 @@ count_copies(const struct queue *q, uint8_t *copies)
 }
 
 void
-topics_check_state(struct sim *s, const struct state *state)
+topics_check_state(struct sim *s, const struct sim_node *n)
 {
+    const struct state *state = replica_state(n->replica);
     uint8_t copies[NEWS_MESSAGES + 1] = {0};
     const struct queue *q = news_queue(state, NEWS_LATE);
     if (q == NULL)
         return;
     count_copies(q, copies);
     count_copies(queue_dead_target(state, q), copies);
-    bool has_lost = has_lost_archive(s);
+    /* A deposed leader can accept a later message without the ones that its successor
+     * has confirmed. Its sequence numbers then differ from the message numbers, until
+     * it rolls that uncommitted publish back. */
+    bool is_deposed = n->epoch != 0 && n->epoch < s->epoch_count;
+    bool may_have_gaps = has_lost_archive(s) || is_deposed;
     uint64_t end =
         q->subscription->topic->topic->end.sequence - subscription_lag(q->subscription);
     for (uint64_t number = 1; number < end && number <= NEWS_MESSAGES; number++)
         if (copies[number] > 1 ||
             (copies[number] == 0 && !s->news->messages[number].may_be_deleted &&
-             !has_lost))
+             !may_have_gaps))
             sim_violation(s, "topic-one-queue: t%" PRIu64 " is in %u queues", number,
                           copies[number]);
 }

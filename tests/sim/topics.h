@@ -80,7 +80,7 @@ topics_seen(struct sim *s, enum news_role role, const struct api_message *m);
 void topics_check_delivery(struct sim *s, const struct message *m);
 
 /* Checks that each message of NEWS_LATE is in exactly one queue. */
-void topics_check_state(struct sim *s, const struct state *state);
+void topics_check_state(struct sim *s, const struct sim_node *n);
 
 /* Checks that all subscriptions are drained without gaps. */
 void topics_finish(struct sim *s, const struct state *state);
