@@ -226,19 +226,6 @@ command_has_scanned(struct command *command,
     return false;
 }
 
-bool
-command_may_propose(struct command *command)
-{
-    struct node *n = command->node;
-    if (broker_is_leading(replica_broker(n->replica)) &&
-        !replica_is_transferring(n->replica)) {
-        broker_set_actor(replica_broker(n->replica), &command->actor);
-        return true;
-    }
-    list_push_back(&control_dispatcher(n->control)->deferred, &command->link);
-    return false;
-}
-
 uint64_t
 command_wait_reply(struct command *command)
 {

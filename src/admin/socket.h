@@ -135,11 +135,6 @@ void control_request_peer(struct node *n,
                           const char *line,
                           void (*done_cb)(void *ctx, struct command *command),
                           void *done_ctx);
-/* Checks whether a command that was prepared on another thread may still propose
- * changes. If this node is the leader and is not transferring leadership, sets the
- * broker's actor and returns true. Otherwise takes ownership of the command, restarts
- * it once leadership is settled, and returns false. */
-bool command_may_propose(struct command *command) MUST_USE;
 /* Takes ownership of the command. When the batch commits, calls then_cb or sends the
  * reply. Fails the command if leadership is lost or the deadline passes first. */
 void command_wait_batch(struct command *command, uint64_t batch);

@@ -1,95 +1,75 @@
-/* Generates passwords and the hashes that are stored for them. */
+/* Generates passwords, and computes and compares the hashes that are stored for them. */
 #include "auth/auth.h"
 
 #include <assert.h>
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
 #include <openssl/rand.h>
+#include <openssl/sha.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* The scrypt costs for a salt that ends with a password fingerprint (auth/auth.h).
- * Salts without a fingerprint use N = 32768 and r = 8, which need the same time and
- * memory (32 MiB). The stored value of r therefore shows whether a salt has a
- * fingerprint. */
-#define SCRYPT_N               16384
-#define SCRYPT_R_FINGERPRINTED 16
-#define SCRYPT_P               1
-#define SCRYPT_MEMORY          (64u << 20)
+_Static_assert(LOGIN_HASH_BYTES == SHA256_DIGEST_LENGTH, "the hash is a SHA-256");
 
-#define FINGERPRINT_BYTES 4
-#define FINGERPRINT_AT    (LOGIN_SALT_BYTES - FINGERPRINT_BYTES)
+static void
+fill_random(uint8_t *out, size_t size)
+{
+    if (RAND_bytes(out, (int)size) != 1)
+        abort(); /* A password must never be predictable. */
+}
 
-/* Computes the first bytes of the SHA-256 of the random part of the salt followed by
- * the password. */
+/* Computes the SHA-256 of the salt followed by the password. */
 static enum status
-make_fingerprint(const uint8_t salt[LOGIN_SALT_BYTES],
-                 struct slice password,
-                 uint8_t out[FINGERPRINT_BYTES])
+hash_password(const uint8_t salt[LOGIN_SALT_BYTES],
+              struct slice password,
+              uint8_t ret_hash[LOGIN_HASH_BYTES])
 {
-    uint8_t digest[EVP_MAX_MD_SIZE];
-    EVP_MD_CTX *md = EVP_MD_CTX_new();
-    bool is_valid = md != NULL && EVP_DigestInit_ex(md, EVP_sha256(), NULL) == 1 &&
-                    EVP_DigestUpdate(md, salt, FINGERPRINT_AT) == 1 &&
-                    EVP_DigestUpdate(md, password.data, password.size) == 1 &&
-                    EVP_DigestFinal_ex(md, digest, NULL) == 1;
-    EVP_MD_CTX_free(md);
-    if (!is_valid)
-        return ST_NOMEM;
-    memcpy(out, digest, FINGERPRINT_BYTES);
-    return ST_OK;
-}
-
-bool
-auth_matches_fingerprint(const struct login_secret *secret, struct slice password)
-{
-    uint8_t fingerprint[FINGERPRINT_BYTES];
-    return secret->r != SCRYPT_R_FINGERPRINTED ||
-           make_fingerprint(secret->salt, password, fingerprint) !=
-               ST_OK || /* On failure, leave the check to scrypt. */
-           CRYPTO_memcmp(fingerprint, secret->salt + FINGERPRINT_AT,
-                         FINGERPRINT_BYTES) == 0;
-}
-
-enum status
-auth_derive(const struct login_secret *secret,
-            struct slice password,
-            uint8_t out[LOGIN_HASH_BYTES])
-{
-    if (EVP_PBE_scrypt((const char *)password.data, password.size, secret->salt,
-                       LOGIN_SALT_BYTES, secret->n, secret->r, secret->p, SCRYPT_MEMORY,
-                       out, LOGIN_HASH_BYTES) != 1)
-        return ST_NOMEM;
-    return ST_OK;
-}
-
-enum status
-auth_make_secret(struct slice username,
-                 struct slice password,
-                 struct login_secret *ret_secret)
-{
-    struct login_secret s = {.n = SCRYPT_N, .r = SCRYPT_R_FINGERPRINTED, .p = SCRYPT_P};
-    assert(username.size <= sizeof s.username);
-    s.username_size = (uint8_t)username.size;
-    memcpy(s.username, username.data, username.size);
-    if (RAND_bytes(s.salt, FINGERPRINT_AT) != 1 ||
-        make_fingerprint(s.salt, password, s.salt + FINGERPRINT_AT) != ST_OK ||
-        auth_derive(&s, password, s.hash) != ST_OK)
-        return ST_NOMEM;
-    *ret_secret = s;
-    return ST_OK;
+    uint8_t text[LOGIN_SALT_BYTES + LIMIT_PASSWORD_BYTES];
+    assert(password.size <= LIMIT_PASSWORD_BYTES);
+    memcpy(text, salt, LOGIN_SALT_BYTES);
+    if (password.size > 0)
+        memcpy(text + LOGIN_SALT_BYTES, password.data, password.size);
+    bool is_hashed = SHA256(text, LOGIN_SALT_BYTES + password.size, ret_hash) != NULL;
+    OPENSSL_cleanse(text, sizeof text);
+    return is_hashed ? ST_OK : ST_NOMEM;
 }
 
 void
-auth_make_password(char out[33])
+auth_make_password(char ret_password[AUTH_PASSWORD_BYTES])
 {
     /* The alphabet has 32 characters, so each carries five random bits. */
     static const char alphabet[] = "abcdefghijkmnpqrstuvwxyz23456789";
-    uint8_t random[32];
-    if (RAND_bytes(random, sizeof random) != 1)
-        abort(); /* A password must never be predictable. */
-    for (size_t i = 0; i < 32; i++)
-        out[i] = alphabet[random[i] & 31];
-    out[32] = '\0';
+    uint8_t random[AUTH_PASSWORD_BYTES - 1];
+    fill_random(random, sizeof random);
+    for (size_t i = 0; i < sizeof random; i++)
+        ret_password[i] = alphabet[random[i] & 31];
+    ret_password[sizeof random] = '\0';
     OPENSSL_cleanse(random, sizeof random); /* These bytes reveal the password. */
+}
+
+enum status
+auth_make_login(struct slice username,
+                char ret_password[AUTH_PASSWORD_BYTES],
+                struct login_secret *ret_secret)
+{
+    assert(username.size > 0 && username.size <= sizeof ret_secret->username);
+    *ret_secret = (struct login_secret){.username_size = (uint8_t)username.size};
+    memcpy(ret_secret->username, username.data, username.size);
+    fill_random(ret_secret->salt, LOGIN_SALT_BYTES);
+    auth_make_password(ret_password);
+    return hash_password(ret_secret->salt, slice_from_text(ret_password),
+                         ret_secret->hash);
+}
+
+enum status
+auth_compare(const struct login_secret *secret,
+             struct slice username,
+             struct slice password)
+{
+    uint8_t hash[LOGIN_HASH_BYTES];
+    if (hash_password(secret->salt, password, hash) != ST_OK)
+        return ST_NOMEM;
+    bool is_name = username.size > 0 && username.size == secret->username_size &&
+                   CRYPTO_memcmp(username.data, secret->username, username.size) == 0;
+    bool is_password = CRYPTO_memcmp(hash, secret->hash, sizeof hash) == 0;
+    return is_name && is_password ? ST_OK : ST_DENIED;
 }

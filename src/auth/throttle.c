@@ -27,13 +27,5 @@ throttle_failed(struct throttle *t, uint64_t key, uint64_t now_ms)
     /* Cap the bucket, so that it drains soon after a flood of failures ends. */
     if (*empty > max)
         *empty = max;
-    t->last_ms[key & (THROTTLE_SLOTS - 1)] = now_ms;
     return *empty > now_ms + FREE_MS ? *empty - now_ms - FREE_MS : 0;
-}
-
-bool
-throttle_is_noisy(const struct throttle *t, uint64_t key, uint64_t now_ms)
-{
-    uint64_t last = t->last_ms[key & (THROTTLE_SLOTS - 1)];
-    return last != 0 && now_ms < last + THROTTLE_NOISY_MS;
 }

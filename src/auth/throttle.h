@@ -11,17 +11,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define THROTTLE_LEAK_MS  100
-#define THROTTLE_FREE     50
-#define THROTTLE_MAX_MS   2000
-#define THROTTLE_NOISY_MS 30000
-#define THROTTLE_SLOTS    4096 /* Must be a power of two. */
+#define THROTTLE_LEAK_MS 100
+#define THROTTLE_FREE    50
+#define THROTTLE_MAX_MS  2000
+#define THROTTLE_SLOTS   4096 /* Must be a power of two. */
 
 /* Keys that share a slot are counted together. This only delays their failures slightly
  * more, and the table needs no maintenance. */
 struct throttle {
     uint64_t empty_ms[THROTTLE_SLOTS]; /* The time at which the bucket is empty. */
-    uint64_t last_ms[THROTTLE_SLOTS];  /* The time of the last failure, or 0. */
 };
 
 /* Creates a throttle with no recorded failures. */
@@ -31,9 +29,5 @@ void throttle_free(struct throttle *t); /* Frees the throttle. Accepts NULL. */
  * arrival of the request. key is a keyed hash of the address or username. now_ms is
  * monotonic and greater than 0. */
 uint64_t throttle_failed(struct throttle *t, uint64_t key, uint64_t now_ms);
-/* Returns true if `key` had a failed login within the last THROTTLE_NOISY_MS. Keys that
- * share a slot of the table are counted together, so the failure may have been another
- * key's. */
-bool throttle_is_noisy(const struct throttle *t, uint64_t key, uint64_t now_ms);
 
 #endif

@@ -116,7 +116,7 @@ void broker_handle(struct broker *b, struct rpc_msg *rpc);
 /* Completes a password check from broker_take_verify() with its result. Does nothing if
  * the client has gone. */
 void broker_verified(struct broker *b, uint64_t conn, bool is_valid);
-/* Rejects a login with FAILURE_LOGINS because too many password checks are pending. The
+/* Rejects a login with FAILURE_LOGINS because its password could not be checked. The
  * client may retry. */
 void broker_not_verified(struct broker *b, uint64_t conn);
 
@@ -241,18 +241,18 @@ void broker_pause_output(struct broker *b, bool is_paused);
 /* Appends all released RPC messages to out, in order. The caller owns them. */
 void broker_take_rpcs(struct broker *b, struct mail_list *out);
 
-/* A password to verify. The caller runs scrypt on another thread. The pointers are
+/* A password to verify. The caller computes the hash (auth/auth.h). The pointers are
  * valid until broker_verified(), or until broker_handle() receives the close of that
  * connection. */
 struct verify {
     /* Identifies the client and its gateway. Pass it to broker_verified(). */
     uint64_t conn;
     uint32_t queue;
-    enum login_role role;
     const struct login_secret *secret; /* The role's current credentials. Never NULL. */
     const struct login_secret
         *previous;         /* The previous credentials if still valid, or NULL. */
     const uint8_t *source; /* The client's address, LOGIN_SOURCE_BYTES long. */
+    const char *address;   /* The client's address and port as text, for the log. */
     struct slice username;
     struct slice password;
 };
@@ -260,9 +260,6 @@ struct verify {
 /* Stores the next password to verify in ret_verify, or returns false if there is
  * none. */
 bool broker_take_verify(struct broker *b, struct verify *ret_verify);
-/* Returns true if the connection still waits for broker_verified(). Otherwise its
- * password check can be skipped. */
-bool broker_is_verifying(struct broker *b, uint64_t conn);
 
 /* --- Inspection --- */
 

@@ -220,19 +220,13 @@ broker_take_verify(struct broker *b, struct verify *ret_verify)
     *ret_verify = (struct verify){
         .conn = client_verify_number(c),
         .queue = c->lq->queue->number,
-        .role = c->role,
         .secret = &c->lq->queue->logins[c->role],
         .previous =
             previous->until_ms > broker_cluster_time_ms(b) ? &previous->login : NULL,
         .source = login->source,
+        .address = login->identity.address,
         .username = slice_of(login->username, login->username_size),
         .password = slice_of(login->password, login->password_size),
     };
     return true;
-}
-
-bool
-broker_is_verifying(struct broker *b, uint64_t conn)
-{
-    return client_find_verifying(b, conn) != NULL;
 }

@@ -2,7 +2,6 @@
  * committed. Until the log has a member list, initial-cluster applies. */
 #include "node/members.h"
 
-#include "auth/known_logins.h"
 #include "cluster/frame.h"
 #include "queue/format_version.h"
 #include "raft/members.h"
@@ -179,33 +178,4 @@ node_on_peer_hello(struct node *n, uint64_t peer)
         n->is_failed = true;
         uv_stop(&n->loop);
     }
-}
-
-static void
-send_logins_frame(struct node *n, uint64_t peer, const struct bytes *body)
-{
-    cluster_send_user(n->cluster, peer, KNOWN_LOGINS_FRAME,
-                      slice_of(body->data, body->size));
-}
-
-void
-node_send_logins(struct node *n, uint64_t peer)
-{
-    struct bytes body = {0};
-    auth_put_known(n->auth, &body);
-    send_logins_frame(n, peer, &body);
-    bytes_fini(&body);
-}
-
-void
-node_send_new_logins(struct node *n)
-{
-    struct bytes body = {0};
-    struct rlog_members members;
-    if (!auth_put_updates(n->auth, &body))
-        return;
-    node_members(n, &members);
-    for (uint32_t i = 0; i < members.count; i++)
-        send_logins_frame(n, members.members[i].id, &body);
-    bytes_fini(&body);
 }

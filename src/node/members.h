@@ -15,11 +15,6 @@ void node_members(const struct node *n, struct rlog_members *ret_members);
  * not vote until it has caught up. The node stops with a failure if that mark cannot
  * be written. */
 void node_on_peer_hello(struct node *n, uint64_t peer);
-/* Sends the newly verified credentials to all members. Call it in every iteration. */
-void node_send_new_logins(struct node *n);
-
-/* Sends all verified credentials to a peer that has just connected. */
-void node_send_logins(struct node *n, uint64_t peer);
 /* Returns true if the data directory was created by `cluster join` and the node has not
  * yet received a member list. */
 bool node_is_joining(const struct node *n);

@@ -55,9 +55,7 @@ mix_login(uint64_t h, const struct login_secret *login)
 {
     h = digest_mix_bytes(h, slice_of(login->username, login->username_size));
     h = digest_mix_bytes(h, slice_of(login->salt, LOGIN_SALT_BYTES));
-    h = digest_mix_bytes(h, slice_of(login->hash, LOGIN_HASH_BYTES));
-    return digest_mix(h,
-                      (uint64_t)login->n << 32 | (uint64_t)login->r << 16 | login->p);
+    return digest_mix_bytes(h, slice_of(login->hash, LOGIN_HASH_BYTES));
 }
 
 static uint64_t

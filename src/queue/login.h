@@ -1,5 +1,5 @@
 /* Defines queue credentials as they are stored and replicated. record.c encodes and
- * decodes them. The scrypt computation is outside src/queue. */
+ * decodes them. src/auth computes the hashes. */
 #ifndef HF_QUEUE_LOGIN_H
 #define HF_QUEUE_LOGIN_H
 
@@ -10,15 +10,12 @@ enum login_role { ROLE_PUBLISHER, ROLE_SUBSCRIBER, ROLE_ADMIN, ROLE_COUNT };
 #define LOGIN_SALT_BYTES 16
 #define LOGIN_HASH_BYTES 32
 
-/* A username with the scrypt hash of its password. */
+/* A username with the salted hash of its password. */
 struct login_secret {
     uint8_t username_size;
     char username[128];
     uint8_t salt[LOGIN_SALT_BYTES];
     uint8_t hash[LOGIN_HASH_BYTES];
-    uint32_t n; /* n, r and p are the scrypt cost parameters. */
-    uint16_t r;
-    uint16_t p;
 };
 
 /* Replaced credentials that remain valid for a grace period. */

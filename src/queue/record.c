@@ -129,9 +129,6 @@ login_secret_encode(struct bytes *out, const struct login_secret *login)
     bytes_put(out, login->username, login->username_size);
     bytes_put(out, login->salt, LOGIN_SALT_BYTES);
     bytes_put(out, login->hash, LOGIN_HASH_BYTES);
-    bytes_put_u32(out, login->n);
-    bytes_put_u16(out, login->r);
-    bytes_put_u16(out, login->p);
 }
 
 static void
@@ -502,9 +499,6 @@ login_secret_decode(struct reader *r, struct login_secret *ret_login)
     read_copy(r, ret_login->username, ret_login->username_size);
     read_copy(r, ret_login->salt, LOGIN_SALT_BYTES);
     read_copy(r, ret_login->hash, LOGIN_HASH_BYTES);
-    ret_login->n = read_u32(r);
-    ret_login->r = read_u16(r);
-    ret_login->p = read_u16(r);
 }
 
 static enum status

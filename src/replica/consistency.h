@@ -32,8 +32,7 @@
 #include "base/status.h"
 #include "raft/rlog.h"
 
-/* The kind that identifies consistency frames on a peer link. The previous kind, 67, is
- * KNOWN_LOGINS_FRAME (auth/known_logins.h). */
+/* The kind that identifies consistency frames on a peer link. */
 #define CONSISTENCY_FRAME       68
 #define CONSISTENCY_FRAME_BYTES 32
 #define CONSISTENCY_EVERY_MS    1000

@@ -4,7 +4,7 @@
  * log. All other work runs once per iteration in the prepare phase, before the next
  * poll:
  * 1. Advance the time and run timers.
- * 2. Handle password results and the mail from the network threads.
+ * 2. Handle the mail from the network threads, and verify the passwords of new logins.
  * 3. Submit the resulting records as log entries.
  * 4. Send the output that has become ready.
  *
@@ -45,17 +45,18 @@ handle_passwords(struct node *n, uint64_t now_ms)
 {
     struct broker *b = replica_broker(n->replica);
     struct verify v;
-    struct auth_result result;
+    uint64_t conn;
     if (replica_is_transferring(n->replica))
         return;
-    while (auth_pop_result(n->auth, now_ms, &result))
-        if (result.outcome == AUTH_BUSY)
-            broker_not_verified(b, result.conn);
-        else
-            broker_verified(b, result.conn, result.outcome == AUTH_OK);
-    while (broker_take_verify(b, &v))
-        if (auth_check(n->auth, &v, now_ms) == AUTH_OK)
+    while (broker_take_verify(b, &v)) {
+        enum status st = auth_check(n->auth, &v, now_ms);
+        if (st == ST_OK)
             broker_verified(b, v.conn, true);
+        else if (st != ST_DENIED)
+            broker_not_verified(b, v.conn);
+    }
+    while (auth_pop_failure(n->auth, now_ms, &conn))
+        broker_verified(b, conn, false);
 }
 
 /* Sets whether the network threads serve new connections or make them wait for a
@@ -156,15 +157,12 @@ tick_cb(uv_prepare_t *prepare)
     uint64_t wall_ms = node_wall_ms();
     uint64_t now = node_now_ms();
     replica_tick(n->replica, now, wall_ms);
-    handle_passwords(n, now);
     handle_mail(n);
-    /* Handle the login requests that handle_mail() has just received. */
     handle_passwords(n, now);
     replica_end_iteration(n->replica, now);
     if (n->is_failed)
         return;
     watch(n);
-    node_send_new_logins(n);
     node_watch_members(n, now);
     node_sync_queue_cache(n);
     sync_keys(n);

@@ -5,7 +5,6 @@
 #include "admin/commands/table.h"
 #include "admin/http_dispatch.h"
 #include "admin/socket.h"
-#include "auth/known_logins.h"
 #include "base/mem.h"
 #include "metrics/process.h"
 #include "node/http_endpoints.h"
@@ -118,13 +117,6 @@ random_cb(void *ctx, void *out, size_t size)
         abort(); /* Ids would be predictable without randomness. */
 }
 
-static bool
-is_wanted_cb(void *ctx, uint64_t conn)
-{
-    struct node *n = ctx;
-    return n->replica != NULL && broker_is_verifying(replica_broker(n->replica), conn);
-}
-
 static enum status
 frame_cb(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
 {
@@ -133,8 +125,6 @@ frame_cb(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
         return ST_CLOSED;
     if (kind == CONTROL_REQUEST || kind == CONTROL_REPLY)
         return control_frame(n->control, peer, kind, blob_slice(body));
-    if (kind == KNOWN_LOGINS_FRAME)
-        return auth_learn(n->auth, peer, blob_slice(body));
     return replica_receive(n->replica, peer, kind, body, node_now_ms());
 }
 
@@ -153,7 +143,6 @@ up_cb(void *ctx, uint64_t peer)
     if (n->is_failed || n->cluster == NULL)
         return;
     replica_peer_up(n->replica, peer, node_now_ms());
-    node_send_logins(n, peer);
 }
 
 static void
@@ -336,17 +325,6 @@ open_net(struct node *n)
     return listeners_open(n, options);
 }
 
-static enum status
-open_auth(struct node *n)
-{
-    const struct auth_options options = {
-        .wakeup_cb = wake_core,
-        .is_wanted_cb = is_wanted_cb,
-        .ctx = n,
-    };
-    return auth_open(&options, &n->auth);
-}
-
 enum status
 node_open(struct config *config, struct log_failure *failure, struct node **ret_node)
 {
@@ -368,8 +346,7 @@ node_open(struct config *config, struct log_failure *failure, struct node **ret_
      * at the end, so that other startup errors are also logged. */
     if (st == ST_OK)
         endpoints_status = endpoints_open(n, &n->endpoints);
-    if (st == ST_OK)
-        st = open_auth(n);
+    n->auth = auth_new();
     if (st == ST_OK)
         st = open_disk(n);
     for (enum store_kind kind = 0; kind < STORE_KINDS && st == ST_OK; kind++)
@@ -435,7 +412,7 @@ node_close(struct node *n)
         log_event(
             LOG_ERROR, "disk.close_failed", "consequence=%s",
             log_quote("the next start will be treated as a restart after a crash"));
-    auth_close(n->auth);
+    auth_free(n->auth);
     uv_walk(&n->loop, close_handle_cb, NULL);
     (void)uv_run(&n->loop, UV_RUN_DEFAULT);
     (void)uv_loop_close(&n->loop);

@@ -5,7 +5,7 @@
 #include "node/node.h"
 #include "server/rejoin.h"
 
-/* Opens the node's components in this order: metrics listener, password workers, disk,
+/* Opens the node's components in this order: metrics listener, disk,
  * archive, replica, peer links, client listeners and control socket. config and failure
  * are borrowed until node_close().
  *

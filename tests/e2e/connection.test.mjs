@@ -622,7 +622,7 @@ test("100 connections that guess passwords do not block other logins", { timeout
       "new, from another address": await timed("subscriber", { family: 4, localAddress: "127.0.0.2" }, { capacity: 1 }),
       "another new one": await timed("admin", { family: 4, localAddress: "127.0.0.3" }),
     };
-    // One scrypt can take more than a second on a busy machine. Waiting for 100 would take about 50 times as long.
+    // The replies to the attackers are delayed by 2 s. A valid login must not wait behind them.
     for (const [who, ms] of Object.entries(took)) assert.ok(ms < Math.max(2000, 20 * calm), `${who}: ${ms} ms, and ${calm} without an attack`);
   });
   assert.deepEqual(Object.keys(counts), ["107"]);

@@ -18,10 +18,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A creation in progress. Hashing the three passwords with scrypt takes 0.3 s, so
- * it runs on the libuv thread pool. */
+/* The arguments of a creation, and the credentials that it generates. */
 struct creation {
-    uv_work_t work;
     struct command *command;
     enum queue_kind kind;
     const char *name;
@@ -29,22 +27,10 @@ struct creation {
     struct subscription_spec spec; /* Queues and topics use only spec.queue. */
     /* The settings that were given in the command's arguments. */
     struct record_settings_set settings;
-    enum status status;
     struct login_secret logins[ROLE_COUNT];
     char names[ROLE_COUNT][LIMIT_USERNAME_BYTES + 1];
-    char passwords[ROLE_COUNT][33];
+    char passwords[ROLE_COUNT][AUTH_PASSWORD_BYTES];
 };
-
-static void
-create_work_cb(uv_work_t *work)
-{
-    struct creation *c = work->data;
-    for (int i = 0; i < ROLE_COUNT && c->status == ST_OK; i++) {
-        auth_make_password(c->passwords[i]);
-        c->status = auth_make_secret(slice_from_text(c->names[i]),
-                                     slice_from_text(c->passwords[i]), &c->logins[i]);
-    }
-}
 
 static void
 describe_creation(const struct creation *c)
@@ -163,19 +149,6 @@ reply(const struct creation *c, unsigned code)
     }
 }
 
-static void
-create_done_cb(uv_work_t *work, int cancelled)
-{
-    struct creation *c = work->data;
-    if (c->command->node->control == NULL)
-        command_fail(c->command, EXIT_FAILED, "the node is stopping");
-    else if (cancelled != 0 || c->status != ST_OK)
-        command_fail(c->command, EXIT_FAILED, "cannot generate the credentials");
-    else if (command_may_propose(c->command))
-        reply(c, create(c));
-    mem_free_secret(c);
-}
-
 /* Reads the topic, filter and start time of a new subscription. On failure, sends an
  * error reply, frees the command and returns false. */
 static bool
@@ -202,18 +175,26 @@ read_creation(struct command *command, struct creation *c)
            (c->kind != KIND_SUBSCRIPTION || read_subscription(command, &c->spec));
 }
 
+/* Generates the credentials of all roles. Returns false if memory is exhausted. */
+static bool
+make_logins(struct creation *c)
+{
+    for (int i = 0; i < ROLE_COUNT; i++) {
+        command_login_name(c->name, (enum login_role)i, c->names[i]);
+        if (auth_make_login(slice_from_text(c->names[i]), c->passwords[i],
+                            &c->logins[i]) != ST_OK)
+            return false;
+    }
+    return true;
+}
+
 void
 handle_create(struct command *command)
 {
     struct creation *c = mem_calloc(1, sizeof *c);
-    c->work.data = c;
-    if (!read_creation(command, c)) {
-        mem_free(c);
-        return;
-    }
-    for (int i = 0; i < ROLE_COUNT; i++)
-        command_login_name(c->name, (enum login_role)i, c->names[i]);
-    (void)uv_queue_work(&command->node->loop, &c->work, create_work_cb, create_done_cb);
+    if (read_creation(command, c))
+        reply(c, make_logins(c) ? create(c) : FAILURE_NO_MEMORY);
+    mem_free_secret(c);
 }
 
 /* --- Declarations --- */

@@ -46,7 +46,7 @@ static void
 set_key(struct command *command, struct record_access *key, const char *old_secret)
 {
     struct json_writer w;
-    char *secret = mem_alloc(33);
+    char *secret = mem_alloc(AUTH_PASSWORD_BYTES);
     uint64_t batch = 0;
     auth_make_password(secret);
     key->secrets[0] = slice_from_text(secret);

@@ -1,7 +1,7 @@
 /* Implements the login commands, which manage the publisher, subscriber and admin
  * credentials of each queue.
  *
- * A rotation needs 0.1 s of scrypt on the libuv thread pool. The old password becomes
+ * After a rotation, the old password becomes
  * invalid when the record is applied, or later with --keep. Authenticated connections
  * stay open, so a rotation causes no outage. If a password has leaked, --close also
  * closes those connections. */
@@ -16,16 +16,14 @@
 #include <string.h>
 
 struct rotation {
-    uv_work_t work;
     struct command *command;
     enum login_role role;
-    enum status status;
     bool is_close;
     uint32_t keep_secs;
     struct record_login_set set;
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
     char username[LIMIT_USERNAME_BYTES + 1];
-    char password[33];
+    char password[AUTH_PASSWORD_BYTES];
 };
 
 static void
@@ -55,15 +53,6 @@ handle_login_list(struct command *command)
 }
 
 static void
-rotate_work_cb(uv_work_t *work)
-{
-    struct rotation *r = work->data;
-    auth_make_password(r->password);
-    r->status = auth_make_secret(slice_from_text(r->username),
-                                 slice_from_text(r->password), &r->set.login);
-}
-
-static void
 describe(const struct rotation *r, uint32_t closed)
 {
     struct command *command = r->command;
@@ -89,19 +78,13 @@ describe(const struct rotation *r, uint32_t closed)
 }
 
 static void
-rotate_done_cb(uv_work_t *work, int cancelled)
+rotate(struct rotation *r)
 {
-    struct rotation *r = work->data;
     struct command *command = r->command;
     struct node *n = command->node;
     uint64_t batch = 0;
-    enum status st = cancelled != 0 ? ST_CLOSED : r->status;
-    if (n->control == NULL)
-        st = ST_CLOSED; /* The node is stopping. */
-    if (st == ST_OK && !command_may_propose(command)) {
-        mem_free_secret(r);
-        return;
-    }
+    enum status st =
+        auth_make_login(slice_from_text(r->username), r->password, &r->set.login);
     if (st == ST_OK && r->keep_secs > 0)
         r->set.keep_until_ms =
             broker_cluster_time_ms(replica_broker(n->replica)) + r->keep_secs * 1000ull;
@@ -118,7 +101,6 @@ rotate_done_cb(uv_work_t *work, int cancelled)
     } else {
         command_fail_status(command, st, "the queue no longer exists");
     }
-    mem_free_secret(r);
 }
 
 void
@@ -142,11 +124,11 @@ handle_login_rotate(struct command *command)
     r->role = r->set.role = (enum login_role)role;
     r->is_close = o->is_close;
     r->keep_secs = (uint32_t)o->keep_secs;
-    r->work.data = r;
     (void)snprintf(r->queue, sizeof r->queue, "%s", q->name);
     if (old->username_size > 0)
         memcpy(r->username, old->username, old->username_size);
     else /* A queue created through SQS or SMQ has no credentials yet. */
         command_login_name(q->name, r->role, r->username);
-    (void)uv_queue_work(&command->node->loop, &r->work, rotate_work_cb, rotate_done_cb);
+    rotate(r);
+    mem_free_secret(r);
 }

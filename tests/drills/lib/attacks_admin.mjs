@@ -63,7 +63,6 @@ export const adminAttacks = {
 
   "admin-long-requests": attack(async (t) => hammer(await t.openAdmin(300), request(t.own, "POST", "queue/list", "{}".padEnd(MIB)))),
 
-  // Each new credential costs about 100 ms of scrypt.
   "admin-work-and-hang-up": attack(async (t) => {
     for (const end = Date.now() + ATTACK_MS; Date.now() < end;) {
       for (const c of await t.openAdmin(20)) c.socket.end(request(t.own, "POST", "queue/create", '{"name":"target"}'));

@@ -24,7 +24,7 @@ function secret(base, field, code) {
   return rows(base, field, [ABSENT, ...NOT_TEXT, ...LONE_SURROGATES, '""', ...over], code);
 }
 
-/** Returns rows with well-formed but wrong credentials. Each row costs one scrypt, so it sets both fields. */
+/** Returns rows with well-formed but wrong credentials. Each row sets both fields. */
 const wrongSecrets = (base) => [raw("x".repeat(128)), raw("é".repeat(64)), `"${"\\u0041".repeat(128)}"`,
   '"\\u0000"'].map((value) => row(base, "username", value, 107, { password: value }));
 

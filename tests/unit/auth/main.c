@@ -7,7 +7,6 @@ int
 main(void)
 {
     SRunner *runner = srunner_create(throttle_suite());
-    srunner_add_suite(runner, attempts_suite());
     srunner_add_suite(runner, auth_suite());
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

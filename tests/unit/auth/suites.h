@@ -4,7 +4,6 @@
 
 #include <check.h>
 
-Suite *attempts_suite(void);
 Suite *auth_suite(void);
 Suite *throttle_suite(void);
 

@@ -58,17 +58,6 @@ START_TEST(failures_expire)
 }
 END_TEST
 
-START_TEST(recent_failure_marks_a_key_as_noisy)
-{
-    ck_assert(!throttle_is_noisy(t, 7, NOW));
-    (void)throttle_failed(t, 7, NOW);
-    ck_assert(throttle_is_noisy(t, 7, NOW));
-    ck_assert(throttle_is_noisy(t, 7, NOW + THROTTLE_NOISY_MS - 1));
-    ck_assert(!throttle_is_noisy(t, 7, NOW + THROTTLE_NOISY_MS));
-    ck_assert(!throttle_is_noisy(t, 8, NOW));
-}
-END_TEST
-
 Suite *
 throttle_suite(void)
 {
@@ -79,7 +68,6 @@ throttle_suite(void)
     tcase_add_test(c, delay_never_exceeds_the_maximum);
     tcase_add_test(c, failures_at_the_leak_rate_are_never_delayed);
     tcase_add_test(c, failures_expire);
-    tcase_add_test(c, recent_failure_marks_a_key_as_noisy);
     suite_add_tcase(s, c);
     return s;
 }

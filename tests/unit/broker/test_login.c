@@ -43,7 +43,6 @@ START_TEST(a_password_is_verified_against_its_roles_login)
     ck_assert(broker_take_verify(w.b, &verify));
     ck_assert_uint_eq(verify.conn, 1);
     ck_assert_uint_eq(verify.queue, world_queue(&w)->number);
-    ck_assert_int_eq(verify.role, ROLE_PUBLISHER);
     ck_assert_ptr_eq(verify.secret, &world_queue(&w)->logins[ROLE_PUBLISHER]);
     ck_assert(slice_equal(verify.username, slice_from_text("anna")));
     ck_assert(slice_equal(verify.password, slice_from_text("secret")));
@@ -90,11 +89,8 @@ START_TEST(a_login_rejected_under_overload_can_be_retried)
 {
     struct request *r = named_login(1);
     world_send(&w, r);
-    ck_assert(broker_is_verifying(w.b, 1));
-    ck_assert(!broker_is_verifying(w.b, 2));
     broker_not_verified(w.b, 2); /* An unknown connection. */
     broker_not_verified(w.b, 1);
-    ck_assert(!broker_is_verifying(w.b, 1));
     broker_not_verified(w.b, 1); /* A second result is ignored. */
     struct mail_list outgoing = {NULL, NULL};
     struct rpc_msg *rpc = world_rpc(&w, &outgoing);
@@ -104,7 +100,6 @@ START_TEST(a_login_rejected_under_overload_can_be_retried)
     rpc_free(rpc);
     ck_assert_uint_eq(world_drain(&w), 0);
     world_log_in(&w, named_login(2), true);
-    ck_assert(!broker_is_verifying(w.b, 2));
     world_drain(&w);
 }
 END_TEST

@@ -135,7 +135,7 @@ rig_id(struct rig *rig)
 static struct login_secret
 sample_login(const char *name)
 {
-    struct login_secret login = {.n = 16384, .r = 8, .p = 1};
+    struct login_secret login = {0};
     login.username_size = (uint8_t)strlen(name);
     memcpy(login.username, name, login.username_size);
     memset(login.salt, 0x5a, sizeof login.salt);

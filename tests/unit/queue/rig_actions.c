@@ -353,7 +353,7 @@ act_admin(struct rig *rig, struct queue *q)
     if (record.type == RECORD_QUEUE_PAUSE)
         record.is_paused = !q->is_paused;
     if (record.type == RECORD_LOGIN_SET)
-        record.login.login.n = (uint32_t)rig_random(rig, 1000);
+        put_u32(record.login.login.salt, (uint32_t)rig_random(rig, 1000));
     if (record.type == RECORD_SETTINGS_SET)
         record.settings.items[0].value = 1024 + rig_random(rig, 1000);
     if (record.type == RECORD_STATS_ROW) {
