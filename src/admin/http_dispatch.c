@@ -239,22 +239,25 @@ has_capacity(const struct http_dispatcher *d,
     return own < max && all < LIMIT_ADMIN_SHARES * max;
 }
 
-/* Returns the oldest waiting job that the concurrency limits allow to run, or NULL. */
+/* Returns the oldest waiting job that the concurrency limits allow to run, or NULL. It considers
+ * either the jobs of control connections or all other jobs. */
 static struct http_job *
-next_to_run(const struct http_dispatcher *d)
+next_to_run(const struct http_dispatcher *d, bool is_control)
 {
     const char *running[LIMIT_ADMIN_SHARES * LIMIT_ADMIN_RUNNING];
     const unsigned max = sizeof running / sizeof running[0];
     unsigned count = 0;
     LIST_FOREACH (node, &d->jobs) {
         const struct http_job *job = CONTAINER_OF(node, struct http_job, link);
-        if (is_running(job) && count < max)
+        if (is_running(job) && (job->form == ADMIN_REQUEST_CONTROL) == is_control &&
+            count < max)
             running[count++] = job->key;
     }
     LIST_FOREACH (node, &d->jobs) {
         struct http_job *job = CONTAINER_OF(node, struct http_job, link);
         unsigned own = 0;
-        if (job->state != JOB_WAITING)
+        if (job->state != JOB_WAITING ||
+            (job->form == ADMIN_REQUEST_CONTROL) != is_control)
             continue;
         for (unsigned i = 0; i < count; i++)
             own += strcmp(running[i], job->key) == 0;
@@ -280,6 +283,17 @@ run(struct http_job *job)
                  ? json_request_read(command, text)
                  : json_request_read_fields(command, q->name, text))
         dispatcher_run(control_dispatcher(n->control), command);
+}
+
+/* Starts the job that next_to_run() selects. Returns false if there is none. */
+static bool
+run_next(struct http_dispatcher *d, bool is_control)
+{
+    struct http_job *job = next_to_run(d, is_control);
+    if (job == NULL)
+        return false;
+    run(job);
+    return true;
 }
 
 /* --- Mailbox --- */
@@ -361,11 +375,10 @@ http_dispatcher_tick(struct http_dispatcher *d)
         mail = mail->next;
         handle_rpc(d, rpc);
     }
-    struct http_job *job = next_to_run(d);
-    if (job == NULL)
-        return false;
-    run(job);
-    return true;
+    /* Control connections have their own limit on running jobs. During an outage, their commands
+     * all wait for a leader, and an operator must still be able to diagnose the node. */
+    bool has_started = run_next(d, false);
+    return run_next(d, true) || has_started;
 }
 
 void

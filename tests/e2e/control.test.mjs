@@ -121,6 +121,21 @@ test("holdfastctl works with the variables that local-cluster env prints", () =>
   assert.equal(run("cluster", "members").members.length, 3);
 });
 
+test("declarations that wait for a hung leader do not delay an operator's commands", async () => {
+  const workers = await Promise.all(Array.from({ length: 8 }, () => control()));
+  cluster.run("pause", String(leader));
+  try {
+    for (const c of workers) c.send({ cmd: "queue declare", name: "jobs" });
+    await control(); // The node has read the declarations by the end of another login.
+    await new Api(cluster, follower).ok("node/health", {});
+    assert.deepEqual(workers.flatMap((c) => c.frames), []);
+  } finally {
+    cluster.run("resume", String(leader));
+  }
+  await Promise.all(workers.map((c) => c.reply()));
+  await cluster.leadBy(leader);
+});
+
 test("a control connection on a follower survives a failover", async () => {
   const c = await control();
   cluster.run("kill", String(leader));
