@@ -6,6 +6,7 @@
  * copy of the body. A JSON body is stored exactly as received, with its escapes. Plain
  * text and binary frames are converted to that form here. */
 #include "base/json_walk.h"
+#include "base/minmax.h"
 #include "base/text.h"
 #include "protocol/websocket/fields.h"
 #include "protocol/websocket/reserve.h"
@@ -246,6 +247,10 @@ read_sequence(const struct members *m, struct publish_fields *f, uint16_t *code)
         code_add(code, FAILURE_SEQUENCE);
 }
 
+/* Attributes are stored as the client wrote them, including white space. They count as at least
+ * one byte for this many bytes of their text, so that padding cannot evade max-message-bytes. */
+#define ATTRIBUTE_TEXT_PER_BYTE 8
+
 /* Validates the attributes, which must be an object of strings, and returns their
  * original JSON text. Adds the decoded size of their names and values to *counted_bytes.
  * Returns an empty slice if the object is empty or invalid. */
@@ -256,6 +261,7 @@ read_attributes(const struct json_member *m, size_t *counted_bytes, uint16_t *co
     struct json_item item;
     size_t name_size = 0;
     size_t value_size = 0;
+    size_t size = 0;
     size_t count = 0;
     json_walk_begin(&walk, m->value);
     bool is_valid = m->type == JSON_OBJECT && json_walk_next(&walk, &item);
@@ -263,8 +269,10 @@ read_attributes(const struct json_member *m, size_t *counted_bytes, uint16_t *co
         is_valid = item.type == JSON_STRING && item.key.size > 0 &&
                    json_unescaped_size(item.key, &name_size) == ST_OK &&
                    json_unescaped_size(item.raw, &value_size) == ST_OK;
-        *counted_bytes += name_size + value_size;
+        size += name_size + value_size;
     }
+    if (count > 0)
+        *counted_bytes += max_u64(size, m->value.size / ATTRIBUTE_TEXT_PER_BYTE);
     if (!is_valid)
         code_add(code, FAILURE_ATTRIBUTES);
     return is_valid && count > 0 ? m->value : slice_of(NULL, 0);

@@ -62,6 +62,7 @@ START_TEST(a_message_is_counted_with_its_decoded_body_and_attributes)
     } cases[] = {
         {"{\"body\":\"\\u0001\\u00fc\\n\",\"publisherkey\":\"key\"}", 4},
         {"{\"body\":\"a\",\"attributes\":{ \"b\\n\" : \"cd\", \"e\":\"\" }}", 6},
+        {"{\"body\":\"a\",\"attributes\":{\"b\":\"\"                        }}", 5},
         {"{\"body\":\"YQ==\",\"type\":2}", 1},
         {"{\"body\":\"YWI=\",\"type\":2}", 2},
         {"{\"body\":\"\\/\\/\\/\\/\",\"type\":2}", 3},
