@@ -363,6 +363,8 @@ handle_closed(struct broker *b, struct client *c, struct signal *signal)
     if (c != NULL) {
         struct leader_queue *lq = c->lq;
         c->is_timed_out = signal->is_timed_out;
+        if (c->consumer != NULL)
+            c->consumer->has_detached = signal->is_orderly;
         client_gone(b, c, signal->frames_sent);
         dispatch(b, lq);
     } else {

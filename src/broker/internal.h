@@ -173,6 +173,7 @@ struct consumer {
     uint64_t round_robin_seq; /* See leader_queue.round_robin_seq. */
     /* These fields are zero except for AMQP links (broker/link.h). */
     bool is_presettled;
+    bool has_detached; /* True if the client has ended the link (signal.is_orderly). */
     struct credit_fields credit;
     struct list_node in_draining;
 };

@@ -100,12 +100,13 @@ requeue_in_place(struct broker *b, struct message *m)
 }
 
 uint64_t
-requeue_interrupted(struct broker *b, struct message *m)
+requeue_interrupted(struct broker *b, struct message *m, uint8_t kind)
 {
     struct record_return back = {.id = m->id,
                                  .ready_ms = m->ready_ms,
                                  .order = m->order,
-                                 .cause = RETURN_INTERRUPTED};
+                                 .cause = RETURN_INTERRUPTED,
+                                 .history_kind = kind};
     m->was_retried = true;
     return return_one(b, m, &back);
 }

@@ -37,8 +37,9 @@ void requeue_unseen(struct broker *b, struct message *m, uint64_t order);
  * Returns the batch that the reply must wait for. */
 uint64_t requeue_in_place(struct broker *b, struct message *m);
 /* Works like requeue_in_place() for a message whose consumer shut down while it was
- * processing it. The delivery counts towards max-deliveries, so m may be freed. */
-uint64_t requeue_interrupted(struct broker *b, struct message *m);
+ * processing it. The delivery counts towards max-deliveries, but m is never dead-lettered.
+ * `kind` is the enum msg_history_kind to record. */
+uint64_t requeue_interrupted(struct broker *b, struct message *m, uint8_t kind);
 /* Requeues a message that its consumer released, at the end of the ready queue. For a
  * WebSocket consumer, this counts towards max-retries. The message
  * becomes ready at ready_ms, or after the queue's retry delay if ready_ms is 0. Returns

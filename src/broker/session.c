@@ -270,6 +270,32 @@ return_all_lost(struct broker *b, const struct session *x, uint8_t kind)
     }
 }
 
+/* Requeues the messages that an AMQP client had received when it ended its link.
+ *
+ * Most of them were only prefetched, so they count a delivery but neither fail nor become
+ * suspects. The oldest one is different, because an application that fails on a message often
+ * closes its link too. If the link has settled nothing, that message has failed. Otherwise the
+ * application may have finished before it. If it has no attempts left, it returns to its old
+ * position, so that the next link starts with it and shows which case applies. */
+static void
+return_all_detached(struct broker *b, const struct consumer *consumer)
+{
+    uint64_t max = consumer->lq->queue->settings[SETTING_MAX_DELIVERIES];
+    bool is_oldest = true;
+    LIST_FOREACH_SAFE (node, &consumer->session->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (m->is_unseen)
+            continue;
+        if (is_oldest && consumer->settled_ms == 0)
+            (void)requeue_failed(b, m, RETURN_RELEASED, MSG_HISTORY_DETACHED);
+        else if (is_oldest && max > 0 && message_own_deliveries(m) >= max)
+            (void)requeue_interrupted(b, m, MSG_HISTORY_DETACHED);
+        else
+            (void)requeue_failed(b, m, RETURN_INTERRUPTED, MSG_HISTORY_DETACHED);
+        is_oldest = false;
+    }
+}
+
 enum session_ending {
     ENDING_LOGOUT,
     ENDING_LOST, /* The client has disappeared, or its AMQP link has ended. */
@@ -300,7 +326,9 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
            !tree_is_linked(&consumer->in_saved));
     bool has_volatile = holds_volatile(x);
     b->released += 1 + x->unacked_count;
-    if (ending != ENDING_LOGOUT && isolation_applies_to(consumer))
+    if (consumer->has_detached)
+        return_all_detached(b, consumer);
+    else if (ending != ENDING_LOGOUT && isolation_applies_to(consumer))
         return_all_lost(b, x, history_kind_of(x, ending));
     uint64_t timestamp_ms = batch_begin_now(b, false);
     struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);

@@ -8,6 +8,7 @@
 #include "broker/client.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
+#include "broker/isolation.h"
 #include "broker/lease.h"
 #include "broker/outbox.h"
 #include "broker/session.h"
@@ -95,7 +96,7 @@ apply_outcome(struct broker *b, struct message *m, const struct settle_fields *s
     if (settle->outcome == OUTCOME_UNSEEN)
         return requeue_in_place(b, m);
     if (settle->outcome == OUTCOME_INTERRUPTED)
-        return requeue_interrupted(b, m);
+        return requeue_interrupted(b, m, MSG_HISTORY_RELEASED);
     if (settle->outcome == OUTCOME_RELEASE)
         return requeue_released(b, m, release_time_ms(b, m, settle));
     return settle_message(b, leader_queue_of(m->queue), m,
@@ -165,6 +166,9 @@ capacity_handle(struct broker *b, struct client *c, struct request *r)
     session_set_capacity(b->state, x, r->capacity);
     struct record_session fields = {.session = x->number, .capacity = r->capacity};
     batch_add_session(b, c->lq, RECORD_SESSION_CAPACITY, &fields);
+    if (x->unacked_count > r->capacity)
+        isolation_cancel(b,
+                         c->consumer); /* A suspect that is held back no longer fits. */
     if (c->consumer->stalls > 0)
         ack_timeout_end_stall(b, c->consumer);
     reply_ok(b, c, r, REPLY_STATUS, batch_open_number(b));

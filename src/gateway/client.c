@@ -156,6 +156,7 @@ record_signal(struct gateway_client *client, const struct signal *signal)
     client->reattach_state.bytes_sent = signal->bytes_sent;
     client->is_closed = signal->rpc.kind == RPC_CLOSED;
     client->is_timed_out = signal->is_timed_out;
+    client->is_orderly = signal->is_orderly;
 }
 
 void
@@ -225,7 +226,8 @@ gateway_client_put_closed(struct gateway *g, const struct gateway_client *client
     *signal = (struct signal){{.conn = client->conn, .kind = RPC_CLOSED},
                               client->reattach_state.frames_sent,
                               client->reattach_state.bytes_sent,
-                              client->is_timed_out};
+                              client->is_timed_out,
+                              client->is_orderly};
     channel_put(&g->channel, &signal->rpc);
 }
 

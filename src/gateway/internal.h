@@ -29,6 +29,7 @@ struct gateway_client {
     /* True if the network thread has reported that the client's connection ended. */
     bool is_closed;
     bool is_timed_out;       /* See signal.is_timed_out. */
+    bool is_orderly;         /* See signal.is_orderly. */
     uint64_t orphaned_bytes; /* The memory of the requests pending at the close. */
     struct reattach_state reattach_state;
     /* The access key that the client logged in with, or NULL. It is presented again to

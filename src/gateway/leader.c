@@ -338,7 +338,7 @@ end_probed(struct gateway_leader *h, struct gateway_peer *s)
 {
     for (size_t at = 0; at < s->probed.size; at += sizeof(uint64_t)) {
         struct signal closed = {
-            {.conn = get_u64(s->probed.data + at), .kind = RPC_CLOSE}, 0, 0, false};
+            .rpc = {.conn = get_u64(s->probed.data + at), .kind = RPC_CLOSE}};
         channel_put(&s->channel, mem_copy(&closed, sizeof closed));
         closed.rpc.kind = RPC_CLOSED;
         closed.rpc.origin = s->origin;

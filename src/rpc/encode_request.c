@@ -325,6 +325,7 @@ code_signal(struct codec *c, struct signal *signal)
     CODE(c, signal->frames_sent);
     CODE(c, signal->bytes_sent);
     CODE(c, signal->is_timed_out);
+    CODE(c, signal->is_orderly);
 }
 
 /* --- Dispatch by kind. Fields that determine the allocation size come first --- */

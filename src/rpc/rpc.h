@@ -544,6 +544,9 @@ struct signal {
     /* For RPC_CLOSED, true if the node closed the connection because the client was
      * silent for consumer-timeout-secs. The client's session then cannot be resumed. */
     bool is_timed_out;
+    /* For RPC_CLOSED, true if an AMQP client ended the link with a detach, end or close
+     * frame. */
+    bool is_orderly;
 };
 
 #define DELIVERY_EXTRA_BYTES 128

@@ -119,6 +119,41 @@ test("stopped workers of every kind lose their jobs at the ack timeout, which a 
   assert.deepEqual(base.reports, [{ isReady: true }]);
 });
 
+/** Attaches an AMQP receiver with a large prefetch, and waits until it has all `count` messages. */
+async function prefetch(connection, queue, count) {
+  const link = await connection.receiver(queue, { credit_window: 100 });
+  await link.when(`${count} messages`, () => link.messages.length === count);
+  return link;
+}
+
+test("an AMQP client that prefetches, takes one message and closes in any way receives every message", async () => {
+  await createQueue("take-one", "max-deliveries=2");
+  await publish("take-one", numbered("job", 9));
+  for (let left = 9; left > 0; left--) {
+    const amqp = await Connection.open(node.amqp);
+    const link = await prefetch(amqp, "take-one", left);
+    await link.settle(link.messages[0]);
+    if (left % 3 === 0) await link.close();
+    if (left % 3 === 1) link.rhea.session.close();
+    await amqp.close();
+  }
+  const { messages, acked_total } = show("take-one");
+  assert.deepEqual([messages, acked_total], [0, 9]);
+});
+
+test("only the job on which an AMQP client always closes its link is dead-lettered", async () => {
+  await createQueue("throws", "max-deliveries=1");
+  const ids = await publish("throws", ["first", "bad", "next", "last"]);
+  const amqp = await Connection.open(node.amqp);
+  const first = await prefetch(amqp, "throws", 4);
+  await first.settle(first.messages[0]);
+  await first.close();
+  await (await prefetch(amqp, "throws", 3)).close();
+  await prefetch(amqp, "throws", 2);
+  assert.deepEqual(ctl("dlq", "list", "--queue", "throws").messages.map(({ id }) => id), [ids[1]]);
+  amqp.end();
+});
+
 for (const [protocol, ...settings] of [["base", "max-deliveries=3"], ["amqp", "max-deliveries=1"], ["extended"]]) {
   test(`only the job that crashes ${protocol} workers is dead-lettered with ${settings[0] ?? "default settings"}`, async () => {
     const queue = `crash-${protocol}`;

@@ -272,7 +272,7 @@ on_signal(struct stage *stage, const struct words *words)
     signal->frames_sent = number(words, "sent", is_close ? sent->frames : 0);
     signal->bytes_sent = number(words, "bytes", 0);
     if (option(words, "all") != NULL)
-        *signal = (struct signal){signal->rpc, sent->frames, sent->bytes, false};
+        *signal = (struct signal){signal->rpc, sent->frames, sent->bytes, false, false};
     broker_handle(stage->world.b, &signal->rpc);
 }
 

@@ -119,12 +119,31 @@ amqp_session_free(struct amqp *a, struct amqp_session *session)
     mem_free(session);
 }
 
+/* Notes that the client itself ends the link, so that the broker does not treat the link as a
+ * lost consumer. */
+static void
+mark_orderly(struct amqp_link *link)
+{
+    if (link->login != NULL)
+        link->login->account.is_orderly = true;
+}
+
+static void
+on_close(struct amqp *a)
+{
+    for (struct tree_node *n = tree_first(&a->links); n != NULL; n = tree_next(n))
+        mark_orderly(CONTAINER_OF(n, struct amqp_link, in_connection.node));
+    amqp_close(a, ENDING_CLOSE_HANDSHAKE, AMQP_NO_ERROR);
+}
+
 static void
 on_end(struct amqp *a, struct amqp_session *session)
 {
     amqp_send_settled(a, session);
     struct amqp_frame frame = amqp_frame_begin(a, session, AMQP_END);
     amqp_frame_end(&frame, 0);
+    for (struct tree_node *n = tree_first(&session->links); n != NULL; n = tree_next(n))
+        mark_orderly(CONTAINER_OF(n, struct amqp_link, in_session.node));
     amqp_session_free(a, session);
 }
 
@@ -232,6 +251,7 @@ on_detach(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
         return;
     if (!link->is_detached)
         amqp_send_detach(a, link, is_closed);
+    mark_orderly(link);
     amqp_link_free(a, link);
 }
 
@@ -286,7 +306,7 @@ amqp_on_performative(struct amqp *a,
     else if (kind == AMQP_OPEN)
         on_open(a, &f);
     else if (kind == AMQP_CLOSE)
-        amqp_close(a, ENDING_CLOSE_HANDSHAKE, AMQP_NO_ERROR);
+        on_close(a);
     else if (entry != NULL)
         on_session_frame(a, CONTAINER_OF(entry, struct amqp_session, in_connection),
                          performative, payload);

@@ -376,6 +376,22 @@ START_TEST(pausing_returns_a_suspect_that_is_held_back)
 }
 END_TEST
 
+START_TEST(capacity_0_returns_a_suspect_that_is_held_back)
+{
+    publish(SLOW, 1);
+    start_workers(1, 1, true);
+    make_suspects(GOOD);
+    for (uint32_t capacity = 10, i = 0; i < 2; capacity = 0, i++) {
+        struct request *r = world_request(RPC_CAPACITY, workers[0].conn);
+        r->capacity = capacity;
+        world_send(&w, r);
+        ck_assert_uint_eq(counts()->in_flight, capacity > 0 ? 2 : 1);
+    }
+    run_for(90);
+    ck_assert_uint_eq(workers[0].received, 1);
+}
+END_TEST
+
 START_TEST(a_job_that_crashes_after_the_first_isolation_period_is_found)
 {
     set_setting(&w, SETTING_MAX_DELIVERIES, 3);
@@ -532,6 +548,7 @@ suite_dispatch(void)
     tcase_add_test(tc, many_slow_suspects_are_isolated_for_a_limited_time);
     tcase_add_test(tc, a_long_handler_delays_suspects_and_other_jobs_only_briefly);
     tcase_add_test(tc, pausing_returns_a_suspect_that_is_held_back);
+    tcase_add_test(tc, capacity_0_returns_a_suspect_that_is_held_back);
     tcase_add_test(tc, a_job_that_crashes_after_the_first_isolation_period_is_found);
     tcase_add_test(tc, a_logout_or_a_resume_blames_nothing);
     tcase_add_loop_test(tc, a_stalled_consumer_is_passed_over_until_it_responds, 0, 2);

@@ -369,10 +369,10 @@ END_TEST
 START_TEST(a_signal_round_trips)
 {
     struct signal signal = {
-        {.conn = CONN, .kind = (enum rpc_kind)_i}, 1, UINT64_MAX, true};
+        {.conn = CONN, .kind = (enum rpc_kind)_i}, 1, UINT64_MAX, true, true};
     struct signal *decoded = round_trip(&signal.rpc);
     ck_assert(decoded->frames_sent == 1 && decoded->bytes_sent == UINT64_MAX);
-    ck_assert(decoded->is_timed_out);
+    ck_assert(decoded->is_timed_out && decoded->is_orderly);
     rpc_free(&decoded->rpc);
 }
 END_TEST
