@@ -108,7 +108,7 @@ expect_body(struct publish_fields *original, struct publish_fields *decoded)
 START_TEST(a_login_round_trips)
 {
     static const struct login_fields sample = {
-        .link = {4, "name", ACTOR, true, true, true, {true, true, true}},
+        .link = {4, "name", ACTOR, 7, true, true, true, {true, true, true}},
         .identity = {VIA_COUNT - 1, "[::1]:2", "name", "library/1", "key"},
         .queue = UINT32_MAX,
         .source = {6, 1, 2, 3, 4, 5, 6, 7, 8},
@@ -332,7 +332,7 @@ END_TEST
 
 START_TEST(a_reattach_round_trips)
 {
-    static const struct reattach_state sample = {{1, UINT64_MAX, 5, 6},
+    static const struct reattach_state sample = {{1, 2, 3, UINT64_MAX, 5, 6},
                                                  ROLE_ADMIN,
                                                  QUEUE_COPY,
                                                  true,

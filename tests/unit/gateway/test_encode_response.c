@@ -161,7 +161,7 @@ START_TEST(an_id_reply_of_any_kind_round_trips)
     if (_i == RPC_SETTLE)
         r->settle.id = id;
     if (_i == RPC_LOGIN)
-        r->login->login_token = (struct login_token){3, UINT64_MAX, 5, 6};
+        r->login->login_token = (struct login_token){3, 1, 2, UINT64_MAX, 5, 6};
     struct request *decoded = reply_to(r);
     ck_assert(_i != RPC_LOGIN ||
               (decoded->login->login_token.queue == 3 &&
