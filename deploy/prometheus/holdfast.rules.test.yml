@@ -4,6 +4,22 @@ rule_files:
 evaluation_interval: 15s
 
 tests:
+  - name: an exceeded quota raises an alert only if the rejections continue
+    interval: 15s
+    input_series:
+      - series: holdfast_quota_rejected_total{instance="node1", tenant="shop", quota="max-links"}
+        values: 1+5x30
+      - series: holdfast_quota_rejected_total{instance="node1", tenant="burst", quota="max-links"}
+        values: 1 50x30
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: HoldfastQuotaExceeded
+        exp_alerts:
+          - exp_labels: {tenant: shop, quota: max-links, severity: warning}
+            exp_annotations:
+              summary: Tenant shop keeps exceeding max-links
+              description: Its requests are being rejected. holdfastctl key show shows the usage of an access key, and holdfastctl key set raises its quotas.
+
   - name: failing deliveries raise one alert that survives a change of the cause and of the leader
     interval: 15s
     input_series:

@@ -211,6 +211,14 @@ groups:
           summary: Queue {{ $labels.queue }} is rejecting publishes ({{ $labels.reason }})
           description: The queue, the leader's memory or the disks are full. See holdfastctl problems and the publish.rejected log event.
 
+      - alert: HoldfastQuotaExceeded
+        expr: sum by (tenant, quota) (increase(holdfast_quota_rejected_total[2m])) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: Tenant {{ $labels.tenant }} keeps exceeding {{ $labels.quota }}
+          description: Its requests are being rejected. holdfastctl key show shows the usage of an access key, and holdfastctl key set raises its quotas.
+
       - alert: HoldfastLookAheadFull
         expr: sum(holdfast_problems{kind="look-ahead"}) > 0
         for: 5m

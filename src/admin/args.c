@@ -3,6 +3,7 @@
 
 #include "admin/authz.h"
 #include "base/calendar.h"
+#include "broker/quota.h"
 #include "queue/subscription.h"
 
 #include <stdio.h>
@@ -140,11 +141,26 @@ command_fail_status(struct command *command, enum status st, const char *not_fou
                      "the command failed: %s", status_name(st));
 }
 
+static void
+fail_quota(struct command *command, const struct tenant *t, unsigned code)
+{
+    enum quota_id id = (enum quota_id)(code - FAILURE_QUOTA_FIRST);
+    const char *name = quota_info(id)->name;
+    command_refuse(command, code,
+                   "quota exceeded: the access key '%s' has %s=%s and uses %s. An "
+                   "operator can raise the quota with 'holdfastctl key set %s %s=N'",
+                   t->id, name, quota_format(quota_limit(&t->quotas, id)).text,
+                   quota_format(t->usage[id]).text, t->id, name);
+}
+
 void
 command_fail_code(struct command *command, unsigned code)
 {
+    const struct tenant *t = failure_is_quota(code) ? command_tenant(command) : NULL;
     if (code == FAILURE_NO_DISK_SPACE)
         command_fail_status(command, ST_FULL, "");
+    else if (t != NULL && t->key != NULL)
+        fail_quota(command, t, code);
     else
         command_refuse(command, code, "%s", failure_text(code));
 }

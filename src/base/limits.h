@@ -55,8 +55,6 @@
 #define LIMIT_LINK_SHARE_BYTES  8192
 /* The maximum number of links of all connections together. */
 #define LIMIT_LINKS             250000
-/* With this many queues, no more are created automatically. */
-#define LIMIT_AUTO_QUEUES       (LIMIT_QUEUES / 10 * 9)
 
 /* Access keys (rpc/access.h). */
 #define LIMIT_ACCESS_KEYS         1000

@@ -63,6 +63,13 @@ is_valid_token(struct slice text, size_t max)
     return text.size > 0 && text.size <= max;
 }
 
+bool
+access_keeps_secret(const struct state *s, const struct record_access *access)
+{
+    const struct stored_access *old = access_find(s, access->id);
+    return old != NULL && slice_equal(old->fields.secrets[0], access->secrets[0]);
+}
+
 enum status
 broker_set_access(struct broker *b,
                   const struct record_access *access,
@@ -73,7 +80,8 @@ broker_set_access(struct broker *b,
     if (!b->is_leading)
         return ST_NOTLEADER;
     if (!is_valid_token(access->id, LIMIT_ACCESS_ID_BYTES) ||
-        !is_valid_token(access->secrets[0], LIMIT_ACCESS_SECRET_BYTES) ||
+        !(is_valid_token(access->secrets[0], LIMIT_ACCESS_SECRET_BYTES) ||
+          access_keeps_secret(b->state, access)) ||
         access_rules_parse(access->rules, &key, &error) != ST_OK)
         return ST_INVALID;
     if ((b->state->access.count >= LIMIT_ACCESS_KEYS ||

@@ -17,6 +17,10 @@ void access_fill_key(struct access_key *key, const struct record_access *fields)
 struct access_keys *access_keys_of(const struct state *s)
     __attribute__((returns_nonnull));
 
+/* Returns true if `access` replaces an existing key without changing its secret. That secret may
+ * be empty, if the key was restored from a backup without secrets. */
+bool access_keeps_secret(const struct state *s, const struct record_access *access);
+
 /* Creates an access key, or replaces the fields of the key with the same id. Stores in
  * *ret_batch the number of the batch that contains the change. The change is committed
  * when broker_committed_batch() reaches that number.

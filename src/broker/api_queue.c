@@ -130,7 +130,10 @@ create(struct broker *b, struct api_request *request)
         spec.settings[request->settings[i].id] = request->settings[i].value;
     enum status st = broker_create_queue(b, &spec, &batch);
     request->is_new = st == ST_OK;
-    finish(b, request, st == ST_RANGE ? FAILURE_QUEUES : code_of(st), batch);
+    unsigned code = st == ST_RANGE    ? FAILURE_QUEUES
+                    : st == ST_DENIED ? FAILURE_QUOTA_QUEUES
+                                      : code_of(st);
+    finish(b, request, code, batch);
 }
 
 static void

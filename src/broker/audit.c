@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "broker/access.h"
 #include "broker/events.h"
 #include "broker/internal.h"
 #include "queue/access.h"
@@ -193,8 +194,15 @@ audit_key(struct broker *b, const struct record_access *key, bool is_deleted)
         begin(b, &d, EVENT_KEY_DELETE, NULL);
     } else {
         bool is_new = access_find(b->state, key->id) == NULL;
-        begin(b, &d, is_new ? EVENT_KEY_CREATE : EVENT_KEY_ROTATE, NULL);
+        begin(b, &d,
+              is_new                               ? EVENT_KEY_CREATE
+              : access_keeps_secret(b->state, key) ? EVENT_KEY_SET
+                                                   : EVENT_KEY_ROTATE,
+              NULL);
         json_put_text(&d.w, "allow", key->rules);
+        for (enum quota_id id = 0; id < QUOTA_COUNT; id++)
+            if (quota_get(&key->quotas, id) != QUOTA_AUTO)
+                quota_put_json(&d.w, quota_info(id)->name, quota_get(&key->quotas, id));
         put_unless_zero(&d, "old_until_ms", key->until_ms);
     }
     d.fields.name = key->id;

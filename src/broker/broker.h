@@ -131,7 +131,8 @@ struct queue_spec {
  * change. The change is committed when broker_committed_batch() reaches that number.
  *
  * Returns ST_NOTLEADER, ST_EXISTS, ST_RANGE if there are too many queues, or ST_FULL if
- * the disks are full. Returns ST_INVALID unless the name has 1 to 120 characters from
+ * the disks are full. Returns ST_DENIED if the current actor (broker/audit.h), which becomes
+ * the owner, has reached its max-queues. Returns ST_INVALID unless the name has 1 to 120 characters from
  * A-Z, a-z, 0-9, '-', '_' and '.'. */
 enum status broker_create_queue(struct broker *b,
                                 const struct queue_spec *spec,

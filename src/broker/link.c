@@ -22,8 +22,6 @@ create(struct broker *b, struct slice name)
 {
     struct queue_spec spec = {.name = name, .tier = TIER_STANDARD};
     uint64_t batch;
-    if (b->state->queue_count >= LIMIT_AUTO_QUEUES)
-        return FAILURE_QUEUES;
     if (b->has_memory_pressure)
         return FAILURE_NO_MEMORY;
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
@@ -37,6 +35,8 @@ create(struct broker *b, struct slice name)
         return 0;
     if (status == ST_RANGE)
         return FAILURE_QUEUES;
+    if (status == ST_DENIED)
+        return FAILURE_QUOTA_QUEUES;
     return status == ST_FULL ? FAILURE_NO_DISK_SPACE : FAILURE_NAME;
 }
 

@@ -109,6 +109,13 @@ operate_creator(const struct broker *b)
     return t != NULL && t->quotas.is_exempt && t->quotas.explicit_mask == 0 ? NULL : t;
 }
 
+unsigned
+operate_admit_queues(const struct broker *b, uint32_t count)
+{
+    return quota_admit(operate_creator(b), QUOTA_QUEUES, count,
+                       LIMIT_QUEUES - b->state->queue_count);
+}
+
 static void
 init_create_record(const struct broker *b,
                    const struct queue_spec *spec,
@@ -164,6 +171,8 @@ broker_create_queue(struct broker *b,
     enum status status = operate_check_queue(b, spec);
     if (status != ST_OK)
         return status;
+    if (operate_admit_queues(b, 1) != 0)
+        return ST_DENIED;
     audit_creation(b, operate_create_queue(b, spec));
     *ret_batch = batch_open_number(b);
     return ST_OK;

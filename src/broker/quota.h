@@ -4,6 +4,7 @@
 #ifndef HF_BROKER_QUOTA_H
 #define HF_BROKER_QUOTA_H
 
+#include "base/json.h"
 #include "queue/tenant.h"
 #include "rpc/error.h"
 
@@ -30,5 +31,34 @@ quota_admit(struct tenant *t, enum quota_id id, uint64_t amount, uint64_t availa
         return 0;
     return quota_reject(t, id, 1);
 }
+
+/* Short texts that are returned by value, so that they can be arguments of a printf call. */
+struct quota_text {
+    char text[24];
+};
+
+struct tenant_name {
+    char text[sizeof "queue:" + LIMIT_QUEUE_NAME_BYTES];
+};
+
+/* Formats a quota as a number, "auto" or "unlimited". */
+struct quota_text quota_format(uint64_t value);
+
+/* Writes a quota as a JSON number, or as the string "auto" or "unlimited". */
+void quota_put_json(struct json_writer *w, const char *name, uint64_t value);
+
+/* Returns true if tenant.usage[id] is valid on this node. Most usage is counted only by the leader. */
+bool quota_usage_is_known(enum quota_id id, bool is_leader);
+
+/* Returns the name of a tenant for the log and the metrics. It is the tenant's id, or "queue:NAME"
+ * for a queue without an owner. */
+struct tenant_name quota_tenant_name(const struct state *s, const struct tenant *t);
+
+/* Returns the number by which other nodes know the tenant (see login_token.tenant), or 0 if its
+ * access key was deleted. */
+uint64_t quota_tenant_number(const struct state *s, const struct tenant *t);
+
+/* Returns the tenant with this number without adding a reference, or NULL if there is none. */
+struct tenant *quota_find_tenant(const struct state *s, uint64_t number);
 
 #endif

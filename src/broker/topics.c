@@ -24,7 +24,7 @@ check(const struct broker *b, const struct queue_spec *spec, uint32_t count)
         return FAILURE_QUEUES;
     enum status status = operate_check_queue(b, spec);
     if (status == ST_OK || status == ST_FULL)
-        return status == ST_OK ? 0 : FAILURE_NO_DISK_SPACE;
+        return status == ST_OK ? operate_admit_queues(b, count) : FAILURE_NO_DISK_SPACE;
     if (status == ST_CORRUPT)
         return FAILURE_INTERNAL;
     return status == ST_EXISTS ? FAILURE_NAME_TAKEN : FAILURE_NAME;

@@ -44,7 +44,13 @@ static_assert((int)HOLDFAST_WRONG_LOGIN == FAILURE_LOGIN &&
                   (int)HOLDFAST_TOO_MANY_SLOTS == FAILURE_CAPACITY &&
                   (int)HOLDFAST_NO_SUCH_QUEUE == FAILURE_NO_QUEUE &&
                   (int)HOLDFAST_TOO_LARGE == FAILURE_BODY_SIZE &&
-                  (int)HOLDFAST_NOT_PERMITTED == FAILURE_DENIED,
+                  (int)HOLDFAST_NOT_PERMITTED == FAILURE_DENIED &&
+                  (int)HOLDFAST_QUOTA_CONNECTIONS == FAILURE_QUOTA_CONNECTIONS &&
+                  (int)HOLDFAST_QUOTA_QUEUES == FAILURE_QUOTA_QUEUES &&
+                  (int)HOLDFAST_QUOTA_STORED_BYTES == FAILURE_QUOTA_STORED_BYTES &&
+                  (int)HOLDFAST_QUOTA_PUBLISH_RATE == FAILURE_QUOTA_PUBLISH_RATE &&
+                  (int)HOLDFAST_QUOTA_PUBLISH_BYTES_RATE ==
+                      FAILURE_QUOTA_PUBLISH_BYTES_RATE,
               "the codes of rpc/error.h");
 
 static bool
@@ -153,7 +159,7 @@ bool
 connection_is_retryable(int code)
 {
     return (code >= FAILURE_INTERNAL && code <= FAILURE_NOT_SAVED) ||
-           code == FAILURE_MAX_TASKS;
+           code == FAILURE_MAX_TASKS || code == FAILURE_QUOTA_CONNECTIONS;
 }
 
 /* --- Time --- */

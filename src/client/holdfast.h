@@ -29,8 +29,14 @@ enum holdfast_code {
     HOLDFAST_NO_SUCH_QUEUE = 600,
     HOLDFAST_TOO_LARGE = 605,
     HOLDFAST_NOT_PERMITTED = 660, /* The access key lacks a permission. */
-    HOLDFAST_INVALID = 901,       /* An address, option or function call is invalid. */
-    HOLDFAST_CLOSED = 902, /* The client was closed before the operation completed. */
+    /* The access key has exceeded the quota with the same name, such as max-queues. */
+    HOLDFAST_QUOTA_CONNECTIONS = 670,
+    HOLDFAST_QUOTA_QUEUES = 673,
+    HOLDFAST_QUOTA_STORED_BYTES = 674,
+    HOLDFAST_QUOTA_PUBLISH_RATE = 675,
+    HOLDFAST_QUOTA_PUBLISH_BYTES_RATE = 676,
+    HOLDFAST_INVALID = 901, /* An address, option or function call is invalid. */
+    HOLDFAST_CLOSED = 902,  /* The client was closed before the operation completed. */
     HOLDFAST_TIMEOUT = 903,
     HOLDFAST_CERTIFICATE = 904, /* The server's certificate is not trusted. */
     /* The message may or may not have been stored. The server can no longer recognize a

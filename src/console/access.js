@@ -16,7 +16,8 @@ import {
   mainButton,
   table,
 } from "./parts.js";
-import { openDialog } from "./screen.js";
+import { openQuotaDialog, usageCell } from "./quotas.js";
+import { action, openDialog } from "./screen.js";
 
 const PERMISSIONS = {
   publish: "Send messages",
@@ -119,6 +120,8 @@ function confirmRevoke(name) {
   });
 }
 
+const showQuotas = (name) => action(() => openQuotaDialog(name));
+
 export function accessScreen() {
   const name = ({ id, allow, old_secret_until_ms: until }) => [
     id,
@@ -127,6 +130,7 @@ export function accessScreen() {
     h("small.narrow", ruleList(allow)),
   ];
   const buttons = ({ id }) => [
+    button("Quotas", showQuotas(id), { "aria-label": `Quotas of ${id}` }),
     button("New secret", () => openRotateDialog(id), { "aria-label": `New secret for ${id}` }),
     button("Revoke", () => confirmRevoke(id), { "aria-label": `Revoke ${id}` }),
   ];
@@ -139,6 +143,7 @@ export function accessScreen() {
         columns: [
           { title: "Key", kind: "name", cell: name },
           { title: "Permissions", kind: "mid", cell: (key) => ruleList(key.allow) },
+          { title: "Usage", kind: "mid", cell: usageCell },
           { kind: "do", cell: buttons },
         ],
         rows: keys,

@@ -25,6 +25,7 @@ const ACTION_TEXTS = {
   "key.create": () => "created the key",
   "key.delete": () => "revoked the key",
   "key.rotate": () => "rotated the secret of the key",
+  "key.set": () => "changed the quotas or permissions of the key",
   "login.rotate": ({ role }) => `rotated the ${role} password of`,
   "msg.purge": (details) => `deleted ${count(details.count, "message")} from`,
   "queue.create": () => "created the queue",

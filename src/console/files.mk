@@ -24,6 +24,7 @@ console_files = \
 	src/console/problems.js \
 	src/console/queue.js \
 	src/console/queues.js \
+	src/console/quotas.js \
 	src/console/replay.js \
 	src/console/tasks.js \
 	src/console/screen.js \

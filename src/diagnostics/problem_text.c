@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "base/text.h"
+#include "broker/quota.h"
 #include "broker/session.h"
 #include "diagnostics/consumers.h"
 #include "diagnostics/forecast.h"
@@ -257,6 +258,40 @@ disk_slow(struct problem_text *s, const struct problem_subject *of)
                    "A write or fsync stalled recently. A leader with a slow disk "
                    "transfers leadership to a node with a faster disk.");
     advise(s, of, "Check for other programs that use the disk, and for device errors.");
+}
+
+static void
+quota_exceeded(struct problem_text *s, const struct problem_subject *of)
+{
+    const uint64_t *h = of->node->health;
+    enum quota_id id = (enum quota_id)(h[HEALTH_QUOTA_CODE] - FAILURE_QUOTA_FIRST);
+    const char *quota = quota_info(id)->name;
+    const struct tenant *t = quota_find_tenant(of->state, h[HEALTH_QUOTA_TENANT]);
+    uint64_t limit = t == NULL ? QUOTA_AUTO : quota_limit(&t->quotas, id);
+    if (t != NULL && t->key != NULL) {
+        bytes_printf(&s->text, "The access key %s has exceeded %s in the last minute.",
+                     t->id, quota);
+        bytes_printf(&s->next,
+                     "Check the application with 'holdfastctl key show %s'. If it "
+                     "needs more, run 'holdfastctl key set %s %s=N'.",
+                     t->id, t->id, quota);
+    } else {
+        bytes_printf(
+            &s->text,
+            "Clients without an access key have exceeded %s in the last minute.",
+            quota);
+        advise(s, of,
+               "Find the tenant in the node's log event quota.exceeded. To raise its "
+               "quota, give the application an access key.");
+    }
+    if (limit == QUOTA_AUTO)
+        bytes_put_text(&s->cause, "The quota is automatic, and allows nine tenths of "
+                                  "what the other tenants have left.");
+    else
+        bytes_printf(&s->cause, "The quota is now %s.", quota_format(limit).text);
+    if (h[HEALTH_QUOTA_OTHERS] > 0)
+        bytes_printf(&s->cause, " The node has also logged rejections for %s.",
+                     counted(h[HEALTH_QUOTA_OTHERS], "other quota").text);
 }
 
 static void
@@ -785,6 +820,7 @@ problem_text_init(struct problem_text *s,
         [PROBLEM_DISK_SLOW] = disk_slow,
         [PROBLEM_CLOCK_SKEW] = clock_skew,
         [PROBLEM_MEMORY] = memory,
+        [PROBLEM_QUOTA] = quota_exceeded,
         [PROBLEM_CERTIFICATE] = certificate,
         [PROBLEM_ARCHIVE] = archive,
         [PROBLEM_BACKLOG_MISSING] = backlog_missing,

@@ -138,6 +138,10 @@ problems_check_node(struct problems *p,
                         h[HEALTH_MEMORY_PERCENT] >= FULL_PERCENT,
                     warn_if(h[HEALTH_MEMORY_PERCENT] >= NEARLY_FULL_PERCENT)),
         now_ms);
+    set(p, PROBLEM_QUOTA,
+        warn_if(h[HEALTH_QUOTA_CODE] >= FAILURE_QUOTA_FIRST &&
+                h[HEALTH_QUOTA_CODE] <= FAILURE_QUOTA_LAST),
+        now_ms);
     set(p, PROBLEM_CERTIFICATE, certificate_severity(f, wall_ms), now_ms);
     set(p, PROBLEM_ARCHIVE,
         critical_if(h[HEALTH_SEGMENTS_LOST] > 0,

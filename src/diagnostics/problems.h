@@ -26,6 +26,7 @@
     X(PROBLEM_DISK_SLOW, "disk-slow") \
     X(PROBLEM_CLOCK_SKEW, "clock-skew") \
     X(PROBLEM_MEMORY, "memory") \
+    X(PROBLEM_QUOTA, "quota-exceeded") \
     X(PROBLEM_CERTIFICATE, "certificate") \
     X(PROBLEM_ARCHIVE, "archive") \
     X(PROBLEM_BACKLOG_MISSING, "segments-missing") \

@@ -104,6 +104,10 @@ enum health {
      * the nodes. At most one of the two values is nonzero. */
     HEALTH_CLOCK_AHEAD_MS,
     HEALTH_CLOCK_BEHIND_MS,
+    /* The error code of the quota that has recently caused the most rejections, or 0. */
+    HEALTH_QUOTA_CODE,
+    HEALTH_QUOTA_TENANT, /* The number of the tenant that exceeded it, or 0 if it is unknown. */
+    HEALTH_QUOTA_OTHERS, /* How many other pairs of tenant and quota had rejections. */
     HEALTH_COUNT
 };
 

@@ -6,4 +6,5 @@ src_metrics_libmetrics_a_SOURCES = \
 	src/metrics/metrics.c src/metrics/metrics.h \
 	src/metrics/process.c src/metrics/process.h \
 	src/metrics/prometheus.c src/metrics/prometheus.h \
+	src/metrics/tenants.c \
 	src/metrics/text.c

@@ -8,6 +8,7 @@
 #define HF_METRICS_METRICS_H
 
 #include "broker/events.h"
+#include "broker/quota.h"
 #include "config/memory_budget.h"
 #include "diagnostics/problems.h"
 #include "metrics/process.h"
@@ -16,6 +17,7 @@
 #include "replica/replica.h"
 
 struct node;
+struct prom;
 
 /* --- measurements by the core thread --- */
 
@@ -93,6 +95,16 @@ struct metrics_queue {
     } subscription;
 };
 
+/* One quota of one tenant. */
+struct metrics_quota {
+    struct tenant_name tenant;
+    enum quota_id quota;
+    uint64_t usage; /* 0 if this node does not report it. */
+    uint64_t
+        limit; /* Above QUOTA_MAX if it is not a number or this node does not report it. */
+    uint64_t rejected;
+};
+
 struct metrics {
     uint64_t node_id;
     uint64_t started_ms; /* The start of the process, in UNIX time. */
@@ -128,6 +140,9 @@ struct metrics {
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
     struct event_totals events;
     uint32_t problems[PROBLEM_KIND_COUNT][SEVERITY_COUNT];
+    struct metrics_quota
+        *quotas; /* An owned array of quota_count elements. May be NULL. */
+    size_t quota_count;
     uint32_t queues_total;
     uint32_t queue_count; /* The number of elements in queues, at most queues_total. */
     struct metrics_queue queues[];
@@ -150,6 +165,8 @@ const char *metrics_not_ready(const struct metrics *m);
 void metrics_text(const struct metrics *m,
                   const struct process_status *process,
                   struct bytes *out);
+/* Writes the metric families of the quotas. Private to src/metrics. */
+void metrics_put_tenants(struct prom *p, const struct metrics *m);
 /* Appends the snapshot to out as the JSON document of /status. */
 void metrics_json(const struct metrics *m, struct bytes *out);
 

@@ -757,6 +757,7 @@ metrics_text(const struct metrics *m,
     put_net(&p, m);
     put_queues(&p, m);
     metrics_put_topics(&p, m);
+    metrics_put_tenants(&p, m);
     put_certificates(&p, m);
     put_process(&p, process);
     put_memory(&p, m);

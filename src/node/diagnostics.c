@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "node/certificates.h"
 #include "node/members.h"
+#include "node/parts.h"
 #include "queue/dedup.h"
 #include "replica/clock.h"
 #include "replica/storage.h"
@@ -44,6 +45,9 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_BACKLOG_MISSING] = "backlog_segments_missing",
     [HEALTH_CLOCK_AHEAD_MS] = "clock_ahead_ms",
     [HEALTH_CLOCK_BEHIND_MS] = "clock_behind_ms",
+    [HEALTH_QUOTA_CODE] = "quota_code",
+    [HEALTH_QUOTA_TENANT] = "quota_tenant",
+    [HEALTH_QUOTA_OTHERS] = "quota_others",
 };
 
 static uint64_t
@@ -94,6 +98,12 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     int64_t skew_ms = status.node_skew_ms + status.cluster_skew_ms;
     health[HEALTH_CLOCK_AHEAD_MS] = skew_ms > 0 ? (uint64_t)skew_ms : 0;
     health[HEALTH_CLOCK_BEHIND_MS] = skew_ms < 0 ? (uint64_t)-skew_ms : 0;
+    const struct quota_report *report = &n->quota_report;
+    bool is_recent =
+        report->at_ms != 0 && node_now_ms() < report->at_ms + QUOTA_RECENT_MS;
+    health[HEALTH_QUOTA_CODE] = is_recent ? failure_of_quota(report->quota) : 0;
+    health[HEALTH_QUOTA_TENANT] = report->tenant;
+    health[HEALTH_QUOTA_OTHERS] = report->others;
 }
 
 void

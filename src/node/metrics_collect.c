@@ -178,6 +178,30 @@ is_reported(const struct state *s, const struct broker *b, const struct queue *q
             q->totals.copy_received | q->totals.failed | live.tasks | live.polls) != 0;
 }
 
+/* Stores the quotas that have something to report in `rows`, unless it is NULL, and returns their
+ * number. The usage of a queue without an owner is omitted, because it has the metrics of a
+ * queue. */
+static size_t
+collect_quotas(const struct state *s, bool is_leader, struct metrics_quota *rows)
+{
+    size_t count = 0;
+    LIST_FOREACH (node, &s->tenants) {
+        const struct tenant *t = CONTAINER_OF(node, struct tenant, in_tenants);
+        for (enum quota_id id = 0; id < QUOTA_COUNT; id++) {
+            bool is_reporter = t->queue == 0 && (is_leader || id == QUOTA_CONNECTIONS);
+            uint64_t usage = is_reporter ? t->usage[id] : 0;
+            uint64_t limit = is_reporter ? quota_get(&t->quotas, id) : QUOTA_AUTO;
+            if (usage == 0 && limit > QUOTA_MAX && t->rejected[id] == 0)
+                continue;
+            if (rows != NULL)
+                rows[count] = (struct metrics_quota){quota_tenant_name(s, t), id, usage,
+                                                     limit, t->rejected[id]};
+            count++;
+        }
+    }
+    return count;
+}
+
 struct metrics *
 metrics_collect(struct node *n)
 {
@@ -216,6 +240,9 @@ metrics_collect(struct node *n)
     uint64_t now_ms = broker_is_leading(b) ? broker_cluster_time_ms(b) : node_wall_ms();
     m->events = *broker_event_totals(b);
     monitor_count(&n->diagnostics.monitor, m->problems);
+    m->quota_count = collect_quotas(s, broker_is_leading(b), NULL);
+    m->quotas = mem_calloc(m->quota_count, sizeof *m->quotas);
+    (void)collect_quotas(s, broker_is_leading(b), m->quotas);
     m->queues_total = s->queue_count;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
@@ -235,5 +262,7 @@ metrics_collect(struct node *n)
 void
 metrics_free(struct metrics *m)
 {
+    if (m != NULL)
+        mem_free(m->quotas);
     mem_free(m);
 }

@@ -92,6 +92,14 @@ struct node {
     uint64_t memory_trim_ms;     /* The earliest time for the next mem_trim(). */
     uint64_t certificates_at_ms; /* When to check certificate expiry next. */
     uint64_t rejections_at_ms; /* The earliest time to log rejected publishes again. */
+    uint64_t quotas_at_ms;     /* When to look for exceeded quotas next. */
+    /* The quota with the most rejections when the node last logged any. */
+    struct quota_report {
+        uint64_t at_ms;  /* The time of that report, or 0 if there was none. */
+        uint64_t tenant; /* The result of quota_tenant_number(). */
+        enum quota_id quota;
+        uint64_t others; /* How many other pairs of tenant and quota had rejections. */
+    } quota_report;
     /* The deadline for the leadership transfer, or 0 if not stopping. */
     uint64_t stop_until_ms;
     /* The deadline for draining clients, or 0 if not draining. */

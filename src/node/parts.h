@@ -26,8 +26,10 @@ void node_init_memory(struct node *n);
 /* Checks for memory pressure, and notifies the broker and the network threads when it
  * begins or ends. Call it in every iteration. */
 void node_watch_memory(struct node *n, uint64_t now_ms);
-/* Logs the publishes that the broker has rejected, with a rate limit. Call it in every
- * iteration. */
+/* An exceeded quota is displayed for this long after it was last logged. */
+#define QUOTA_RECENT_MS 60000
+/* Logs the rejected publishes and exceeded quotas, with a rate limit, and updates n->quota_report.
+ * Call it in every iteration. */
 void node_log_rejections(struct node *n, uint64_t now_ms);
 /* Checks that the memory suffices for the next step of loading the state. If it does not,
  * logs the memory that the node needs and exits the process with status 1. ctx is the

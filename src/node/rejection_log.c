@@ -1,19 +1,68 @@
-/* Logs the publishes that the broker has rejected (broker/rejections.h).
+/* Logs the publishes that the broker has rejected (broker/rejections.h), and the
+ * quotas that tenants have exceeded (broker/quota.h).
  *
- * The first rejection after a quiet period is logged at once. Later ones are summed up for
- * LOG_EVERY_MS, so clients can cause at most REJECTION_ROWS + 1 lines in that time. */
+ * The first rejection after a quiet period is logged within a second. Later ones are summed up for
+ * LOG_EVERY_MS, so clients can cause at most REJECTION_ROWS + 1 lines of each kind in that time. */
 #include "node/parts.h"
 
+#include "broker/quota.h"
 #include "broker/rejections.h"
 
 #include <inttypes.h>
 
-#define LOG_EVERY_MS 10000
+#define LOG_EVERY_MS  10000
+#define QUOTA_SCAN_MS 1000
+
+static void
+log_quota(const struct state *s,
+          const struct tenant *t,
+          enum quota_id id,
+          uint64_t count)
+{
+    log_event(LOG_WARN, "quota.exceeded",
+              "tenant=%s quota=%s limit=%s usage=%" PRIu64 " rejected=%" PRIu64,
+              log_quote(quota_tenant_name(s, t).text), quota_info(id)->name,
+              quota_format(quota_limit(&t->quotas, id)).text, t->usage[id], count);
+}
+
+static void
+log_quotas(struct node *n, uint64_t now_ms)
+{
+    const struct state *s = replica_state(n->replica);
+    uint64_t rows = 0;
+    uint64_t most = 0;
+    uint64_t unlisted = 0;
+    LIST_FOREACH (node, &s->tenants) {
+        struct tenant *t = CONTAINER_OF(node, struct tenant, in_tenants);
+        for (enum quota_id id = 0; id < QUOTA_COUNT; id++) {
+            uint64_t count = t->rejected[id] - t->logged[id];
+            if (count == 0)
+                continue;
+            t->logged[id] = t->rejected[id];
+            t->logged_ms[id] = now_ms;
+            if (rows++ < REJECTION_ROWS)
+                log_quota(s, t, id, count);
+            else
+                unlisted += count;
+            if (count > most) {
+                most = count;
+                n->quota_report = (struct quota_report){
+                    .at_ms = now_ms, .tenant = quota_tenant_number(s, t), .quota = id};
+            }
+            n->quota_report.others = rows - 1;
+        }
+    }
+    if (unlisted > 0)
+        log_event(LOG_WARN, "quota.exceeded", "suppressed=%" PRIu64, unlisted);
+    n->quotas_at_ms = now_ms + (rows > 0 ? LOG_EVERY_MS : QUOTA_SCAN_MS);
+}
 
 void
 node_log_rejections(struct node *n, uint64_t now_ms)
 {
     struct rejections r;
+    if (now_ms >= n->quotas_at_ms)
+        log_quotas(n, now_ms);
     if (now_ms < n->rejections_at_ms ||
         !broker_take_rejections(replica_broker(n->replica), &r))
         return;

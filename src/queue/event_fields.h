@@ -62,6 +62,7 @@ enum events_list {
 #define EVENT_ACTIONS(X) \
     X(EVENT_FORMAT_VERSION, "cluster.format_version", EVENTS_AUDIT) \
     X(EVENT_KEY_CREATE, "key.create", EVENTS_AUDIT) \
+    X(EVENT_KEY_SET, "key.set", EVENTS_AUDIT) \
     X(EVENT_KEY_ROTATE, "key.rotate", EVENTS_AUDIT) \
     X(EVENT_KEY_DELETE, "key.delete", EVENTS_AUDIT) \
     X(EVENT_QUEUE_CREATE, "queue.create", EVENTS_AUDIT) \

@@ -414,6 +414,11 @@ describe("the console", () => {
     await tab.click("Rotate the secret");
     await tab.answer("Close");
     await tab.sees("The old secret is valid until");
+    await tab.click("Quotas of shop");
+    await tab.fill({ "max-links": "25" });
+    await tab.examineIfFull("quotas");
+    await tab.answer("Save");
+    await tab.sees("max-links=25");
     await tab.examine("access");
     await tab.click("Revoke shop");
     await tab.answer("Revoke the key");

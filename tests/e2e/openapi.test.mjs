@@ -100,6 +100,8 @@ test("keys, events and the cluster", async () => {
   await api.ok("key/create", { name: "anna", allow: "*:inspect" });
   await api.ok("key/rotate", { name: "anna", keep: 60 });
   for (const name of ["key/list", "key/self"]) await api.ok(name);
+  await api.ok("key/set", { name: api.key.id, settings: { "max-links": "auto" } });
+  await api.ok("key/show", { name: api.key.id });
   await api.ok("key/delete", { name: "anna" });
   await api.ok("admin/events", { request: { cmd: "audit" } });
   for (const path of ["", "/audit", "/notifications"]) (await api.watch(path)).close();

@@ -83,6 +83,7 @@ create_queue(struct broker *b, const struct queue_spec *spec)
            : st == ST_EXISTS  ? FAILURE_NAME_TAKEN
            : st == ST_INVALID ? FAILURE_NAME
            : st == ST_RANGE   ? FAILURE_QUEUES
+           : st == ST_DENIED  ? FAILURE_QUOTA_QUEUES
            : st == ST_FULL    ? FAILURE_NO_DISK_SPACE
                               : FAILURE_INTERNAL;
 }

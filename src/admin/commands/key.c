@@ -4,6 +4,8 @@
  * list or the server's log file. With --keep, the old secret remains valid for a time
  * after a rotation, so that clients can switch without errors. */
 #include "admin/args.h"
+#include "admin/authz.h"
+#include "admin/commands/key_quotas.h"
 #include "admin/commands/table.h"
 #include "auth/auth.h"
 #include "base/json.h"
@@ -21,13 +23,15 @@ handle_key_list(struct command *command)
     json_object_begin(&w, NULL);
     json_array_begin(&w, "keys");
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
-        const struct record_access *key =
-            &CONTAINER_OF(n, struct stored_access, in_access)->fields;
+        const struct stored_access *stored =
+            CONTAINER_OF(n, struct stored_access, in_access);
+        const struct record_access *key = &stored->fields;
         json_object_begin(&w, NULL);
         json_put_text(&w, "id", key->id);
         json_put_text(&w, "allow", key->rules);
         if (key->until_ms > now_ms)
             json_put_u64(&w, "old_secret_until_ms", key->until_ms);
+        key_quotas_summarize(&w, stored->tenant);
         json_object_end(&w);
         bytes_printf(&command->text, "%s%-24.*s %.*s",
                      command->text.size > 0 ? "\n" : "", (int)key->id.size,
@@ -60,6 +64,8 @@ set_key(struct command *command, struct record_access *key, const char *old_secr
         json_put_text(&w, "allow", key->rules);
         if (key->until_ms != 0)
             json_put_u64(&w, "old_secret_until_ms", key->until_ms);
+        key_quotas_summarize(
+            &w, tenant_find(replica_state(command->node->replica), key->id));
         json_object_end(&w);
         bytes_printf(&command->text,
                      "%sThis secret is shown once, and cannot be shown again:\n"
@@ -101,7 +107,8 @@ handle_key_create(struct command *command)
                      command->args[0]);
         return;
     }
-    set_key(command, &key, "");
+    if (key_quotas_read(command, &key.quotas))
+        set_key(command, &key, "");
 }
 
 /* Looks up an access key by id. On failure, sends an error reply, frees the command and
@@ -114,6 +121,71 @@ find_key(struct command *command, const char *id)
     if (stored == NULL)
         command_fail(command, EXIT_NOT_FOUND, "there is no key '%s'", id);
     return stored == NULL ? NULL : &stored->fields;
+}
+
+/* Writes the reply of the commands that show one key. */
+static void
+describe_key(struct command *command, const struct record_access *key)
+{
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_text(&w, "id", key->id);
+    json_put_text(&w, "allow", key->rules);
+    if (key->until_ms > broker_cluster_time_ms(replica_broker(command->node->replica)))
+        json_put_u64(&w, "old_secret_until_ms", key->until_ms);
+    bytes_printf(&command->text, "key %.*s allows %.*s", (int)key->id.size,
+                 (const char *)key->id.data, (int)key->rules.size,
+                 (const char *)key->rules.data);
+    key_quotas_show(command, &w,
+                    tenant_find(replica_state(command->node->replica), key->id));
+    json_object_end(&w);
+}
+
+void
+handle_key_show(struct command *command)
+{
+    const struct access_key *caller = command->caller;
+    const char *id = command->args[0];
+    bool is_own = caller != NULL && slice_equal(slice_of(caller->id, caller->id_size),
+                                                slice_from_text(id));
+    if (!is_own && !caller_require(command, ACCESS_ADMIN, ALL_NAMES))
+        return;
+    const struct record_access *key = find_key(command, id);
+    if (key == NULL)
+        return;
+    describe_key(command, key);
+    command_reply(command);
+}
+
+void
+handle_key_set(struct command *command)
+{
+    const char *allow = command->options.allow;
+    const struct record_access *old = find_key(command, command->args[0]);
+    if (old == NULL)
+        return;
+    struct record_access key = *old;
+    struct access_key rules;
+    const char *error = "specify --allow or at least one QUOTA=VALUE";
+    uint64_t batch = 0;
+    if (allow != NULL)
+        key.rules = slice_from_text(allow);
+    if (allow != NULL ? access_rules_parse(key.rules, &rules, &error) != ST_OK
+                      : command->arg_count == 1) {
+        command_fail(command, EXIT_USAGE, "%s", error);
+        return;
+    }
+    if (!key_quotas_read(command, &key.quotas))
+        return;
+    enum status st =
+        broker_set_access(replica_broker(command->node->replica), &key, &batch);
+    if (st != ST_OK) {
+        command_fail_status(command, st, "");
+        return;
+    }
+    describe_key(command, find_key(command, command->args[0]));
+    command_wait_batch(command, batch);
 }
 
 void
@@ -163,17 +235,17 @@ handle_key_delete(struct command *command)
 void
 handle_key_self(struct command *command)
 {
-    struct json_writer w;
     if (command->caller == NULL) {
         command_fail(command, EXIT_USAGE,
                      "no access key is in use: the control socket does not need one");
         return;
     }
-    access_rules_format(command->caller, &command->text);
-    json_write_begin(&w, &command->json);
-    json_object_begin(&w, NULL);
-    json_put_text(&w, "id", slice_of(command->caller->id, command->caller->id_size));
-    json_put_text(&w, "allow", slice_of(command->text.data, command->text.size));
-    json_object_end(&w);
+    const struct stored_access *stored = access_find_number(
+        replica_state(command->node->replica), command->caller->number);
+    if (stored == NULL) {
+        command_refuse(command, FAILURE_LOGIN, ACCESS_LOGIN_REFUSAL);
+        return;
+    }
+    describe_key(command, &stored->fields);
     command_done(command);
 }

@@ -33,6 +33,15 @@ const (
 	codeClientLimit        = 620
 )
 
+// Codes for an exceeded quota of the access key. Each is named after its quota, such as max-queues.
+const (
+	CodeQuotaConnections      = 670
+	CodeQuotaQueues           = 673
+	CodeQuotaStoredBytes      = 674
+	CodeQuotaPublishRate      = 675
+	CodeQuotaPublishBytesRate = 676
+)
+
 // Targets for [errors.Is]. Each matches every [*Error] with its code.
 var (
 	ErrWrongLogin      error = errorf(CodeWrongLogin, "the access key does not exist or its secret is wrong")

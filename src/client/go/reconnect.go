@@ -154,7 +154,7 @@ func (r *reconnector) stopOutageTimer() {
 // isPermanent reports whether a new connection cannot succeed after this error.
 func (r *reconnector) isPermanent(err *Error) bool {
 	switch err.Code {
-	case CodeConnection, CodeCertificate, CodeTooLarge, codeCannotResume, codeClientLimit:
+	case CodeConnection, CodeCertificate, CodeTooLarge, codeCannotResume, codeClientLimit, CodeQuotaConnections:
 		return false
 	case CodeNoSuchQueue:
 		r.missingReports++

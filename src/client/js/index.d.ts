@@ -277,6 +277,16 @@ export const Code: {
   readonly TOO_LARGE: 605;
   /** The access key lacks the permission. */
   readonly NOT_PERMITTED: 660;
+  /** The access key has exceeded its quota `max-connections`. */
+  readonly QUOTA_CONNECTIONS: 670;
+  /** The access key has exceeded its quota `max-queues`. */
+  readonly QUOTA_QUEUES: 673;
+  /** The access key has exceeded its quota `max-stored-bytes`. */
+  readonly QUOTA_STORED_BYTES: 674;
+  /** The access key has exceeded its quota `max-publish-rate`. */
+  readonly QUOTA_PUBLISH_RATE: 675;
+  /** The access key has exceeded its quota `max-publish-bytes-rate`. */
+  readonly QUOTA_PUBLISH_BYTES_RATE: 676;
   /** An argument or option is invalid. */
   readonly INVALID: 901;
   /** The client has been closed. */

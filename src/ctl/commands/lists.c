@@ -80,9 +80,13 @@ static const struct list KEYS = {
     {"key", "list"},
     "keys",
     {{"key", "id", CELL_TEXT},
+     {"queues", "queues", CELL_NUMBER},
+     {"stored", "stored_bytes", CELL_NUMBER},
+     {"exceeded", "exceeded", CELL_OPTIONAL},
      {"old secret until (UTC)", "old_secret_until_ms", CELL_TIME},
+     {"quotas", "limits", CELL_OPTIONAL},
      {"allows", "allow", CELL_TEXT}},
-    3};
+    7};
 
 static const struct list TASKS = {{"task", "list"},
                                   "tasks",
