@@ -150,7 +150,7 @@ fail_quota(struct command *command, const struct tenant *t, unsigned code)
                    "quota exceeded: the access key '%s' has %s=%s and uses %s. An "
                    "operator can raise the quota with 'holdfastctl key set %s %s=N'",
                    t->id, name, quota_format(quota_limit(&t->quotas, id)).text,
-                   quota_format(t->usage[id]).text, t->id, name);
+                   quota_format(tenant_usage(t, id)).text, t->id, name);
 }
 
 void

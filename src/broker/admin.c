@@ -184,8 +184,7 @@ add_message(struct broker *b, struct client *c, struct request *r)
     struct publish_fields *fields = &r->admin->publish;
     unsigned code = r->code;
     if (code == 0)
-        code = fields->body == NULL ? FAILURE_NO_BODY
-                                    : publish_check(b, c->lq, c->type, fields);
+        code = fields->body == NULL ? FAILURE_NO_BODY : publish_check(b, c, fields);
     if (code != 0) {
         rejections_add(b, c->lq->queue, code, 1);
         refuse(b, c, r, code);

@@ -6,6 +6,7 @@
 #include "broker/internal.h"
 #include "broker/publish.h"
 #include "queue/dedup.h"
+#include "queue/tenant.h"
 
 /* Fills in the fields that the request left to the queue's settings. */
 static void
@@ -55,14 +56,14 @@ send_one(struct broker *b,
         request->results[i].until_ms = first->received_ms + delay_ms;
         required_batch = batch_barrier(b);
     } else {
-        unsigned code = publish_check(b, lq, QUEUE_DISTRIBUTE, &send->publish);
-        if (code == 0 && id.size > 0 && !publish_may_add_dedup(b))
-            code = FAILURE_NO_MEMORY;
+        struct tenant *tenant = tenant_of_key(b->state, request->key, lq->queue);
+        unsigned code =
+            publish_check_capacity(b, lq, tenant, &send->publish, id.size > 0);
         request->results[i].code = (uint16_t)code;
         if (code != 0)
             return BATCH_NONE;
         request->results[i].id =
-            publish_message(b, lq, &send->publish, id, &required_batch);
+            publish_message(b, lq, tenant, &send->publish, id, &required_batch);
         request->results[i].until_ms = b->clock.time_ms + delay_ms;
     }
     if (lq->queue->topic == NULL)

@@ -54,6 +54,20 @@ left_of(uint64_t max, uint64_t used)
     return max - min(max, used);
 }
 
+/* Returns true if the subscription's dead-letter queue has reached one of its limits. Dead letters
+ * always move there, so only the subscription's own messages can still enter it. */
+static bool
+has_full_dlq(const struct broker *b, const struct queue *q)
+{
+    /* The lookup is cached, because it would otherwise be repeated for each published message. */
+    struct leader_queue *lq = leader_queue_of(q);
+    if (lq->dlq_version != b->state->queue_cache_version) {
+        lq->dlq_version = b->state->queue_cache_version;
+        lq->dlq = queue_dead_target(b->state, q);
+    }
+    return lq->dlq != NULL && queue_is_full_for(lq->dlq, MESSAGE_COST_BYTES);
+}
+
 /* Returns how many more messages and bytes the subscription can accept. The result is
  * bounded by quarters/4 of the subscription's limits and of its share of the memory
  * budget (broker/subscription_budget.h).
@@ -65,9 +79,11 @@ capacity_of(const struct broker *b, const struct queue *q, unsigned quarters)
 {
     uint64_t stored_bytes = broker_stored_bytes(b);
     uint64_t max_bytes = q->settings[SETTING_MAX_MESSAGES_MEMORY];
+    if (has_full_dlq(b, q))
+        return (struct capacity){0, 0};
     if (stored_bytes > b->messages_max / 2) {
         /* Accept nothing while the subscription's dead-letter queue is large.
-         * Dead-lettering ignores limits, so a broken consumer could otherwise fill the
+         * Its limits may be unlimited, so a broken consumer could otherwise fill the
          * node's memory with dead letters. */
         const struct queue *dlq = queue_dead_target(b->state, q);
         bool has_large_dlq = dlq != NULL && queue_resident_bytes(dlq) > CROWDED_BYTES;
@@ -401,6 +417,8 @@ backfill_waits_for(const struct broker *b, const struct backfill *f)
         return NULL;
     if (b->is_full || b->has_memory_pressure)
         return b->is_full ? "disk space" : "memory";
+    if (has_full_dlq(b, f->lq->queue))
+        return "a redrive or purge: the dead-letter queue is full";
     if (f->is_full)
         return "a consumer: the subscription is full";
     if (is_in_queue(f->lq->queue, &f->awaited))

@@ -114,6 +114,10 @@ struct leader_queue {
     /* The runner of each kind of task, or NULL if no task of that kind is running. */
     struct task_runner *task_runners[TASK_KINDS];
     struct backfill backfill; /* The catch-up state of a subscription. */
+    /* A subscription's NAME.dlq or NULL, and the state's queue_cache_version when it was looked
+     * up. */
+    const struct queue *dlq;
+    uint64_t dlq_version;
     struct pager_queue pager;
     uint64_t logged_in[QUEUE_TYPE_COUNT][ROLE_COUNT];
     uint64_t tasks; /* The number of logged-in clients, which max-tasks limits. */

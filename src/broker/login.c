@@ -100,7 +100,7 @@ check(struct broker *b, struct client *c, const struct request *r)
     if (c->role == ROLE_PUBLISHER && login->has_producer)
         return producer_check_login(b, c, login);
     if (c->role == ROLE_PUBLISHER && login->publish.body != NULL)
-        code = publish_check(b, c->lq, c->type, &login->publish);
+        code = publish_check(b, c, &login->publish);
     if (code != 0)
         rejections_add(b, c->lq->queue, code, 1);
     return code;

@@ -332,13 +332,14 @@ broker_admin_request(struct broker *b, struct slice name, struct request *r)
         rpc_free(&r->rpc);
         return st;
     }
+    struct tenant *caller = operate_creator(b);
     /* The admin handlers need a client. One on the stack is sufficient, because the
      * broker keeps a pointer to a client only if it subscribes to pushes, which is
      * disabled below. */
     struct client temporary = {
         .id = r->rpc.conn,
         .lq = leader_queue_of(q),
-        .tenant = q->tenant,
+        .tenant = caller != NULL ? caller : q->tenant,
         .phase = CLIENT_OPEN,
         .type = QUEUE_DISTRIBUTE,
         .role = ROLE_ADMIN,

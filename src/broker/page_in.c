@@ -23,6 +23,7 @@
 #include "broker/internal.h"
 #include "broker/publish.h"
 #include "broker/resident_walk.h"
+#include "broker/storage_quota.h"
 
 #define FETCHES_MAX     16
 #define CHUNK_BYTES     (1u << 20)
@@ -440,12 +441,13 @@ share_left_bytes(const struct broker *b, const struct queue *q)
         excess_u64(max_bytes + b->messages_max / 16, queue_resident_bytes(q)));
 }
 
-/* Returns how much the queue may page in now. If memory is exhausted, a queue that has
+/* Returns how much the queue may page in from g now. If memory is exhausted, a queue that has
  * nothing in flight still gets one message, because consuming frees memory. */
 static uint64_t
-capacity_bytes(const struct step *s)
+capacity_bytes(const struct step *s, const struct backlog_segment *g)
 {
-    uint64_t bytes = pager_page_in_capacity(s->b);
+    uint64_t bytes =
+        min_u64(pager_page_in_capacity(s->b), storage_quota_page_in_bytes(s->b, g));
     if (setting_is_unlimited(SETTING_MAX_MESSAGES_MEMORY,
                              s->q->settings[SETTING_MAX_MESSAGES_MEMORY]))
         bytes = min_u64(bytes, share_left_bytes(s->b, s->q));
@@ -516,8 +518,9 @@ run_fetches(struct step *s)
         if (fetch->reader.segment == 0)
             continue;
         struct backlog_segment *g = backlog_find(s->q, fetch->reader.segment);
-        uint64_t max_bytes = min_u64(fetch->quota_bytes, capacity_bytes(s));
-        if (g != NULL && max_bytes > 0) {
+        uint64_t max_bytes =
+            g == NULL ? 0 : min_u64(fetch->quota_bytes, capacity_bytes(s, g));
+        if (max_bytes > 0) {
             /* A fetch without data can always start its read. */
             if (fetch->reader.read.state != READ_DONE || !pager_is_throttled(s->b))
                 run_fetch(s, fetch, g, max_bytes);

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
+#include "broker/storage_quota.h"
 #include "queue/producer.h"
 
 #include <stdlib.h>
@@ -23,6 +24,9 @@
 /* The memory limit of all in-flight windows, unless the node has little memory. It also
  * bounds the time that snapshot_begin() needs to encode them. */
 #define WINDOWS_MAX_BYTES     (96u << 20)
+/* A tenant whose in-flight windows use less than this fraction of their memory limit loses no
+ * producer because of that limit. */
+#define SMALL_WINDOWS_DIVISOR 64
 /* Idle producers are evicted if there is more than one producer for this many bytes of
  * the node's message memory. */
 #define PRODUCER_SHARE_BYTES  8192
@@ -153,7 +157,7 @@ producers_expire(struct broker *b, struct leader_queue *lq)
             continue;
         set(b, lq,
             &(struct record_producer){p->id, f->generation, f->used_ms,
-                                      producer_last_seq(p)},
+                                      producer_last_seq(p), p->account},
             false);
         left--;
     }
@@ -177,38 +181,71 @@ windows_max_bytes(const struct broker *b)
     return MIN(b->messages_max / 8, WINDOWS_MAX_BYTES);
 }
 
-/* Returns the queue whose producers use the most memory, among the queues that have a
- * producer that was already idle at idle_ms. Returns NULL if there is no such queue. */
+/* Returns the queue whose longest idle producer is the best one to evict, or NULL if there is none.
+ * That producer belongs to the tenant with the most bytes in `counter`, and among that tenant's
+ * queues to the one whose producers use the most memory. Ignores the producers that were not yet
+ * idle at idle_ms, and the tenants that have less than min_bytes. */
 static struct leader_queue *
-find_largest(const struct broker *b, uint64_t idle_ms)
+find_largest(const struct broker *b,
+             enum account_counter counter,
+             uint64_t min_bytes,
+             uint64_t idle_ms)
 {
     struct leader_queue *largest = NULL;
     LIST_FOREACH (node, &b->state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         const struct producer *p = first_idle(leader_queue_of(q));
-        if (p != NULL && p->idle_ms <= idle_ms &&
-            (largest == NULL || q->producers_bytes > largest->queue->producers_bytes))
+        if (p == NULL || p->idle_ms > idle_ms)
+            continue;
+        uint64_t bytes = account_find(&b->state->accounts, p->account)->bytes[counter];
+        if (bytes > min_bytes ||
+            (bytes == min_bytes &&
+             (largest == NULL ||
+              q->producers_bytes > largest->queue->producers_bytes))) {
             largest = leader_queue_of(q);
+            min_bytes = bytes;
+        }
     }
     return largest;
 }
 
-/* Returns the queue from which an idle producer must be evicted before lq gets a new
+/* Returns true if the client's tenant may have another producer, of max_count in total. */
+static bool
+has_share(const struct broker *b, const struct client *c, uint64_t max_count)
+{
+    return storage_quota_has_share(b, c->tenant, ACCOUNT_PRODUCERS, PRODUCER_COST_BYTES,
+                                   b->state->producers * PRODUCER_COST_BYTES,
+                                   max_count * PRODUCER_COST_BYTES);
+}
+
+/* Returns the queue from which to evict a producer if the client's tenant has used its share of
+ * the producers, or NULL. A tenant never evicts the producer of a smaller tenant. */
+static struct leader_queue *
+find_at_least_as_large(const struct broker *b, const struct client *c)
+{
+    const struct account *own = account_find(&b->state->accounts, c->tenant->account);
+    return find_largest(b, ACCOUNT_PRODUCERS, own->bytes[ACCOUNT_PRODUCERS],
+                        UINT64_MAX);
+}
+
+/* Returns the queue from which an idle producer must be evicted before the client gets a new
  * producer, or NULL. Idle producers may use only half of the memory for in-flight
  * windows, so that the in-flight windows of connected producers can grow. */
 static struct leader_queue *
-find_queue_to_evict_from(const struct broker *b, struct leader_queue *lq)
+find_queue_to_evict_from(const struct broker *b, const struct client *c)
 {
+    struct leader_queue *lq = c->lq;
     const struct queue *q = lq->queue;
     uint64_t now_ms = b->clock.time_ms;
     if (q->producers.count >= q->settings[SETTING_MAX_TASKS] + PRODUCERS_EXTRA_MAX &&
         first_idle(lq) != NULL)
         return lq;
-    if (b->state->producers >=
-        MIN(PRODUCERS_MAX, b->messages_max / PRODUCER_SHARE_BYTES))
-        return find_largest(b, UINT64_MAX);
+    if (!has_share(b, c, MIN(PRODUCERS_MAX, b->messages_max / PRODUCER_SHARE_BYTES)))
+        return find_at_least_as_large(b, c);
     if (windows_bytes(b->state) > windows_max_bytes(b) / 2)
-        return find_largest(b, now_ms - MIN(now_ms, EVICT_WINDOW_AFTER_MS));
+        return find_largest(b, ACCOUNT_WINDOWS,
+                            windows_max_bytes(b) / SMALL_WINDOWS_DIVISOR,
+                            now_ms - MIN(now_ms, EVICT_WINDOW_AFTER_MS));
     return NULL;
 }
 
@@ -220,7 +257,9 @@ producer_complete_sequence(const struct broker *b,
     const struct producer *p = c->producer;
     sequence->producer = p->number;
     if (producer_window_size(p) >= PRODUCER_WINDOW_MIN &&
-        windows_bytes(b->state) >= windows_max_bytes(b))
+        !storage_quota_has_share(b, c->tenant, ACCOUNT_WINDOWS,
+                                 PRODUCER_PUBLISH_COST_BYTES, windows_bytes(b->state),
+                                 windows_max_bytes(b)))
         sequence->forgotten = MAX(sequence->forgotten, producer_window_at(p, 0)->seq);
 }
 
@@ -241,24 +280,24 @@ producer_check_login(const struct broker *b,
                      const struct client *c,
                      const struct login_fields *login)
 {
-    return b->state->producers >= PRODUCERS_MAX && find_requested(c, login) == NULL &&
-                   find_largest(b, UINT64_MAX) == NULL
+    return !has_share(b, c, PRODUCERS_MAX) && find_requested(c, login) == NULL &&
+                   find_at_least_as_large(b, c) == NULL
                ? FAILURE_NO_MEMORY
                : 0;
 }
 
 /* Evicts idle producers if a limit requires it, and returns an id for a new producer. */
 static struct uuid
-prepare_new(struct broker *b, struct leader_queue *lq)
+prepare_new(struct broker *b, const struct client *c)
 {
     struct leader_queue *from;
     for (int i = 0;
-         i < EVICTIONS_MAX && (from = find_queue_to_evict_from(b, lq)) != NULL; i++)
+         i < EVICTIONS_MAX && (from = find_queue_to_evict_from(b, c)) != NULL; i++)
         delete_first_idle(b, from);
     struct uuid id;
     do /* Message ids increase, so only a restored backup can cause a repetition. */
         id = clock_message_id(&b->clock);
-    while (producer_find(lq->queue, uuid7_sequence(&id)) != NULL);
+    while (producer_find(c->lq->queue, uuid7_sequence(&id)) != NULL);
     return id;
 }
 
@@ -270,9 +309,10 @@ producer_log_in(struct broker *b, struct client *c, struct request *r)
     struct leader_queue *lq = c->lq;
     struct producer *p = find_requested(c, r->login);
     struct record_producer fields = {
-        .id = p != NULL ? p->id : prepare_new(b, lq),
+        .id = p != NULL ? p->id : prepare_new(b, c),
         .generation = p != NULL ? p->fields.generation + 1 : 1,
         .used_ms = b->clock.time_ms,
+        .account = c->tenant->account,
     };
     p = set(b, lq, &fields, true);
     struct client *previous = p->client;

@@ -34,7 +34,8 @@ void producers_begin(struct broker *b, struct leader_queue *lq);
 void producers_expire(struct broker *b, struct leader_queue *lq);
 
 /* Returns 0 if the login may open or resume its producer. Returns FAILURE_NO_MEMORY if
- * it needs a new producer while PRODUCERS_MAX producers are connected. */
+ * it needs a new producer, its tenant has used its share of PRODUCERS_MAX
+ * (broker/storage_quota.h), and no idle producer can be evicted. */
 unsigned producer_check_login(const struct broker *b,
                               const struct client *c,
                               const struct login_fields *login);
@@ -48,7 +49,7 @@ bool producer_reattach(struct client *c, const struct login_token *token);
 void producer_detach(struct broker *b, struct client *c);
 
 /* Stores the number of the client's producer in the `sequence` of a new publish. If the
- * in-flight windows of all producers have reached their memory limit, also raises
+ * tenant has used its share of the memory for in-flight windows, also raises
  * sequence->forgotten, so that the new publish replaces the oldest one in the
  * producer's window. A window below PRODUCER_WINDOW_MIN may still grow. */
 void producer_complete_sequence(const struct broker *b,

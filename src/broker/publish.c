@@ -15,6 +15,7 @@
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/producer.h"
+#include "broker/storage_quota.h"
 #include "queue/dedup.h"
 #include "queue/producer.h"
 
@@ -29,9 +30,6 @@
  * fields of its PUBLISH record, and the TOPIC_TRIM record that may follow it. */
 #define MESSAGE_OVERHEAD_BYTES                                                         \
     (3 * BATCH_RECORD_FIXED_BYTES + DEDUP_BYTES + ENVELOPE_BYTES)
-/* Deduplication ids may use at most 1/DEDUPS_SHARE of the node's message memory. They
- * cannot be paged out, and would otherwise leave no memory for messages. */
-#define DEDUPS_SHARE 4
 
 _Static_assert(BATCH_GROUP_MAX_BYTES == 15u << 19,
                "the text of FAILURE_REQUEST_SIZE and the man pages specify 7.5 MiB");
@@ -81,12 +79,6 @@ publish_resident_max(const struct broker *b, const struct queue *q)
                : max_bytes;
 }
 
-bool
-publish_may_add_dedup(const struct broker *b)
-{
-    return b->state->dedups * DEDUP_COST_BYTES < b->messages_max / DEDUPS_SHARE;
-}
-
 void
 publish_apply_defaults(const struct queue *q, struct publish_fields *publish)
 {
@@ -106,19 +98,13 @@ publish_apply_defaults(const struct queue *q, struct publish_fields *publish)
 }
 
 unsigned
-publish_check(const struct broker *b,
-              const struct leader_queue *lq,
-              enum queue_type type,
-              const struct publish_fields *publish)
+publish_check_capacity(const struct broker *b,
+                       const struct leader_queue *lq,
+                       struct tenant *tenant,
+                       const struct publish_fields *publish,
+                       bool has_dedup)
 {
-    assert(publish->body != NULL);
     const struct queue *q = lq->queue;
-    if (type != QUEUE_COPY && find_first(b, q, publish) != NULL)
-        return 0; /* A duplicate needs no capacity. */
-    if (publish->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES])
-        return FAILURE_BODY_SIZE;
-    if (type == QUEUE_COPY)
-        return b->has_memory_pressure ? FAILURE_NO_MEMORY : 0;
     if (!publish_fits_entry(q, 1, publish->body->size))
         return FAILURE_REQUEST_SIZE;
     if (q->counts.messages >= q->settings[SETTING_MAX_MESSAGES])
@@ -131,16 +117,29 @@ publish_check(const struct broker *b,
         return FAILURE_QUEUE_MEMORY;
     if (!has_valid_fields(publish))
         return FAILURE_INTERNAL;
-    /* While any message is paged out, the last eighth of the memory is kept for page-in. */
-    uint64_t reserve_bytes = b->state->backlog_segments > 0 ? b->messages_max / 8 : 0;
-    if (b->has_memory_pressure ||
-        broker_stored_bytes(b) + cost > b->messages_max - reserve_bytes)
-        return FAILURE_NO_MEMORY;
-    if (publish->dedup_size > 0 && !publish_may_add_dedup(b))
-        return FAILURE_NO_MEMORY;
+    unsigned code = storage_quota_check(b, tenant, cost, has_dedup);
+    if (code != 0)
+        return code;
     if (q->topic != NULL)
         return fanout_check(b, lq, publish);
     return b->is_full && publish->fields.durability > 0 ? FAILURE_NO_DISK_SPACE : 0;
+}
+
+unsigned
+publish_check(const struct broker *b,
+              const struct client *c,
+              const struct publish_fields *publish)
+{
+    assert(publish->body != NULL);
+    const struct queue *q = c->lq->queue;
+    if (c->type != QUEUE_COPY && find_first(b, q, publish) != NULL)
+        return 0; /* A duplicate needs no capacity. */
+    if (publish->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES])
+        return FAILURE_BODY_SIZE;
+    if (c->type == QUEUE_COPY)
+        return b->has_memory_pressure ? FAILURE_NO_MEMORY : 0;
+    return publish_check_capacity(b, c->lq, c->tenant, publish,
+                                  publish->dedup_size > 0);
 }
 
 static struct slice
@@ -171,6 +170,7 @@ required_batch_for_id(struct broker *b, const struct uuid *id)
 struct uuid
 publish_message(struct broker *b,
                 struct leader_queue *lq,
+                const struct tenant *tenant,
                 struct publish_fields *publish,
                 struct slice dedup,
                 uint64_t *ret_required_batch)
@@ -187,6 +187,7 @@ publish_message(struct broker *b,
         .fields = publish->fields,
     };
     record.fields.received_ms = b->clock.time_ms;
+    record.fields.account = tenant->account;
     record_publish_set_body(&record, slice_of(body->data + body_size, f->key_size),
                             slice_of(body->data, body_size));
     record_publish_set_attributes(
@@ -243,8 +244,8 @@ publish_accept(struct broker *b,
         return;
     }
     uint64_t required_batch;
-    struct uuid id =
-        publish_message(b, c->lq, publish, publish_dedup(publish), &required_batch);
+    struct uuid id = publish_message(b, c->lq, c->tenant, publish,
+                                     publish_dedup(publish), &required_batch);
     reply_id(b, c, r, &id, required_batch);
     publish_dispatch(b, c->lq);
 }
@@ -281,8 +282,7 @@ admit_sequence(struct broker *b, struct client *c, struct request *r)
         return true;
     }
     unsigned code = FAILURE_OUTCOME_FORGOTTEN;
-    if (outcome == PRODUCER_OVERTAKEN &&
-        (code = publish_check(b, c->lq, c->type, publish)) == 0)
+    if (outcome == PRODUCER_OVERTAKEN && (code = publish_check(b, c, publish)) == 0)
         code = FAILURE_OVERTAKEN;
     refuse(b, c, r, code);
     return false;
@@ -294,7 +294,7 @@ publish_handle(struct broker *b, struct client *c, struct request *r)
     publish_apply_defaults(c->lq->queue, &r->publish);
     if (r->publish.producer.seq != 0 && !admit_sequence(b, c, r))
         return;
-    unsigned code = publish_check(b, c->lq, c->type, &r->publish);
+    unsigned code = publish_check(b, c, &r->publish);
     if (code != 0) {
         refuse(b, c, r, code);
         return;

@@ -8,6 +8,7 @@ struct broker;
 struct client;
 struct leader_queue;
 struct queue;
+struct tenant;
 
 /* Returns true if one request may publish count messages to q. total_bytes is the sum of their
  * bodies, keys and attributes. The check includes every record that the messages can cause
@@ -17,26 +18,32 @@ bool publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_by
  * this is a share of the node's memory for messages, so that a queue whose messages cannot be
  * paged out leaves memory for the other queues. Otherwise it is max-messages-memory. */
 uint64_t publish_resident_max(const struct broker *b, const struct queue *q);
-/* Returns true if the deduplication ids of all queues are below their share of the node's
- * message memory. publish_check() tests this for the id in its publish argument. */
-bool publish_may_add_dedup(const struct broker *b);
 /* Fills in the durability and the delay if the publish leaves them to the settings of q.
  * If that gives durability 0, removes the sequence number and the deduplication id. */
 void publish_apply_defaults(const struct queue *q, struct publish_fields *publish);
-/* Returns 0 if the queue can accept the message now, or else an error code. A
- * message is rejected if it is too large or has invalid fields, if the queue is
- * full, if memory is low, or if it needs a record and the disks are full. Copy mode
- * checks only max-message-bytes and memory. */
+/* Returns 0 if the queue can accept the tenant's message now, or else an error code. A message is
+ * rejected if it has invalid fields, if the queue is full, if the tenant has reached
+ * max-stored-bytes, if memory is low, or if it needs a record and the disks are full. has_dedup
+ * is true if the message has a deduplication id that the queue does not know. */
+unsigned publish_check_capacity(const struct broker *b,
+                                const struct leader_queue *lq,
+                                struct tenant *tenant,
+                                const struct publish_fields *publish,
+                                bool has_dedup);
+/* Returns 0 if the client may publish the message now, or else an error code. Checks
+ * max-message-bytes and then calls publish_check_capacity(). A duplicate is always accepted, and
+ * copy mode checks only max-message-bytes and memory. */
 unsigned publish_check(const struct broker *b,
-                       const struct leader_queue *lq,
-                       enum queue_type type,
+                       const struct client *c,
                        const struct publish_fields *publish);
 /* Publishes a message that has passed publish_check() to a queue or topic, and returns
  * its id. Takes ownership of publish->body. dedup is the deduplication id, which must
  * be empty for a durability-0 message to a queue. Stores the batch that the reply must
- * wait for in ret_required_batch. The caller must call publish_dispatch(). */
+ * wait for in ret_required_batch. The message is charged to `tenant`. The caller must call
+ * publish_dispatch(). */
 struct uuid publish_message(struct broker *b,
                             struct leader_queue *lq,
+                            const struct tenant *tenant,
                             struct publish_fields *publish,
                             struct slice dedup,
                             uint64_t *ret_required_batch);

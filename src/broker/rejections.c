@@ -47,7 +47,7 @@ rejection_reason_of(unsigned code)
     case FAILURE_REQUEST_SIZE:
         return REJECTED_TOO_LARGE;
     default:
-        return REJECTED_INVALID;
+        return failure_is_quota(code) ? REJECTED_QUOTA : REJECTED_INVALID;
     }
 }
 
@@ -59,6 +59,7 @@ rejection_reason_name(enum rejection_reason reason)
         [REJECTED_QUEUE_MEMORY] = "queue_memory",
         [REJECTED_NODE_MEMORY] = "node_memory",
         [REJECTED_DISK_FULL] = "disk_full",
+        [REJECTED_QUOTA] = "quota",
         [REJECTED_TOO_LARGE] = "too_large",
         [REJECTED_INVALID] = "invalid",
     };

@@ -189,7 +189,7 @@ collect_quotas(const struct state *s, bool is_leader, struct metrics_quota *rows
         const struct tenant *t = CONTAINER_OF(node, struct tenant, in_tenants);
         for (enum quota_id id = 0; id < QUOTA_COUNT; id++) {
             bool is_reporter = t->queue == 0 && (is_leader || id == QUOTA_CONNECTIONS);
-            uint64_t usage = is_reporter ? t->usage[id] : 0;
+            uint64_t usage = is_reporter ? tenant_usage(t, id) : 0;
             uint64_t limit = is_reporter ? quota_get(&t->quotas, id) : QUOTA_AUTO;
             if (usage == 0 && limit > QUOTA_MAX && t->rejected[id] == 0)
                 continue;

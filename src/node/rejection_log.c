@@ -22,7 +22,8 @@ log_quota(const struct state *s,
     log_event(LOG_WARN, "quota.exceeded",
               "tenant=%s quota=%s limit=%s usage=%" PRIu64 " rejected=%" PRIu64,
               log_quote(quota_tenant_name(s, t).text), quota_info(id)->name,
-              quota_format(quota_limit(&t->quotas, id)).text, t->usage[id], count);
+              quota_format(quota_limit(&t->quotas, id)).text, tenant_usage(t, id),
+              count);
 }
 
 static void

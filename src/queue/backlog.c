@@ -104,6 +104,8 @@ backlog_fini(struct queue *q)
     struct tree_node *node;
     while ((node = tree_first(&q->segments)) != NULL) {
         tree_remove(&q->segments, node);
+        charges_apply(q->accounts, segment_of(node)->charges, ACCOUNT_BACKLOG,
+                      UINT64_MAX);
         backlog_segment_put(segment_of(node));
     }
 }
@@ -111,8 +113,10 @@ backlog_fini(struct queue *q)
 void
 backlog_segment_put(struct backlog_segment *g)
 {
-    if (g != NULL && --g->refs == 0)
-        mem_free(g);
+    if (g == NULL || --g->refs > 0)
+        return;
+    mem_free(g->charges);
+    mem_free(g);
 }
 
 /* Adds the segment's messages to the counters if sign is 1. If sign is UINT64_MAX, the
@@ -152,6 +156,7 @@ backlog_swap(struct state *s,
         add_counts(&q->counts, old, UINT64_MAX);
         s->backlog_segments--;
         s->backlog_bytes -= old->size_bytes;
+        charges_apply(&s->accounts, old->charges, ACCOUNT_BACKLOG, UINT64_MAX);
     }
     if (now != NULL) {
         tree_insert(&q->segments, &now->in_segments);
@@ -159,6 +164,7 @@ backlog_swap(struct state *s,
         add_counts(&q->counts, now, 1);
         s->backlog_segments++;
         s->backlog_bytes += now->size_bytes;
+        charges_apply(&s->accounts, now->charges, ACCOUNT_BACKLOG, 1);
     }
     const struct backlog_segment *changed = now != NULL ? now : old;
     if (changed != NULL && changed->stream.key_size > 0)

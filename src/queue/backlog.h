@@ -107,6 +107,8 @@ struct backlog_segment {
     uint32_t size_bytes;
     uint32_t crc;
     uint32_t count;
+    /* The bytes that each account has in the file (queue/account.h). The entry owns the table. */
+    struct charges *charges;
     struct backlog_front front;
     uint64_t last_ready_ms; /* The ready time and order number of the last message. */
     uint64_t last_order;

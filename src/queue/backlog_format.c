@@ -156,8 +156,9 @@ counts_are_valid(const struct backlog_segment *g)
            left->delivered <= left->messages && left->dead_for[0] == 0 &&
            dead == (g->stream.kind == BACKLOG_DEAD ? left->messages : 0) &&
            left->stored_bytes <= g->size_bytes - g->front.offset &&
-           left->memory_bytes <=
-               left->stored_bytes + (uint64_t)left->messages * MESSAGE_COST_BYTES;
+           /* A history is up to twice as large in memory as in the file. */
+           left->memory_bytes <= 2 * (uint64_t)left->stored_bytes +
+                                     (uint64_t)left->messages * MESSAGE_COST_BYTES;
 }
 
 static bool
@@ -222,6 +223,7 @@ snapshot_backlog_put(struct bytes *out, const struct backlog_segment *g)
         bytes_put_u32(out, g->samples[i].number);
         bytes_put_u64(out, g->samples[i].ready_ms);
     }
+    charges_encode(out, g->charges);
     bytes_put(out, g->gone, g->gone_bytes);
 }
 
@@ -274,10 +276,15 @@ snapshot_backlog_get(struct state *s, struct reader *r, uint64_t *digest)
     struct queue *q = state_queue(s, fields.queue);
     if (q == NULL || backlog_find(q, fields.id) != NULL)
         return ST_CORRUPT;
+    fields.charges = charges_decode(r, fields.size_bytes);
+    if (r->bad)
+        return ST_CORRUPT;
     fields.gone_bytes = (uint32_t)reader_left(r);
     struct backlog_segment *g = mem_try_calloc(1, sizeof *g + fields.gone_bytes);
-    if (g == NULL)
+    if (g == NULL) {
+        mem_free(fields.charges);
         return ST_NOMEM;
+    }
     memcpy(g, &fields, sizeof fields);
     read_copy(r, g->gone, g->gone_bytes);
     if (!backlog_segment_is_valid(g) || !backlog_stream_fits(q, &g->stream) ||

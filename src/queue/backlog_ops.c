@@ -43,8 +43,17 @@ copy_segment(const struct backlog_segment *g, uint32_t gone_bytes)
            gone_bytes < g->gone_bytes ? gone_bytes : g->gone_bytes);
     copy->in_segments = copy->in_streams = (struct tree_node){0};
     copy->refs = 1;
+    copy->charges = charges_copy(g->charges);
     copy->gone_bytes = gone_bytes;
     return copy;
+}
+
+/* Returns message_cost_bytes() for a message that need not have its body. */
+static uint64_t
+resident_cost_bytes(const struct message *m)
+{
+    return message_fields_blob_bytes(&m->fields) + m->history_bytes +
+           MESSAGE_COST_BYTES;
 }
 
 /* Adds a message to a segment's counters if sign is 1. If sign is UINT32_MAX, the unsigned
@@ -55,7 +64,6 @@ count_message(struct backlog_counts *left,
               size_t stored_bytes,
               uint32_t sign)
 {
-    uint64_t memory_bytes = message_fields_blob_bytes(&m->fields) + MESSAGE_COST_BYTES;
     left->messages += sign;
     left->with_ttl += sign * (m->fields.ttl_ms > 0);
     left->with_handle += sign * (m->delivery.lease > 0);
@@ -63,7 +71,7 @@ count_message(struct backlog_counts *left,
         sign * (m->state == MESSAGE_WAITING && message_own_deliveries(m) > 0);
     left->dead_for[m->dead_reason] += sign * (m->state == MESSAGE_DEAD);
     left->stored_bytes += sign * (uint32_t)stored_bytes;
-    left->memory_bytes += sign * (uint32_t)memory_bytes;
+    left->memory_bytes += sign * (uint32_t)resident_cost_bytes(m);
 }
 
 /* --- Installing an entry --- */
@@ -226,6 +234,7 @@ describe_appended(struct backlog_segment *g,
     g->last_ready_ms = m->ready_ms;
     g->last_order = m->order;
     g->size_bytes += (uint32_t)stored_bytes;
+    charges_add(&g->charges, m->fields.account, (uint32_t)stored_bytes);
     g->count++;
     count_message(&g->left, m, stored_bytes, 1);
 }
@@ -553,8 +562,7 @@ page_in_add(struct page_in_builder *builder,
         builder->page.messages =
             slice_of(builder->messages.data, builder->messages.size);
         builder->count++;
-        builder->memory_bytes +=
-            message_fields_blob_bytes(&m->fields) + MESSAGE_COST_BYTES;
+        builder->memory_bytes += resident_cost_bytes(m);
     }
     if (stored->number == front->number) {
         *front = (struct backlog_front){stored->offset, stored->number, m->ready_ms,

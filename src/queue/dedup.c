@@ -46,8 +46,11 @@ dedups_fini(struct queue *q)
 {
     struct map_node *node;
     while ((node = map_any(&q->dedups)) != NULL) {
+        struct dedup *d = CONTAINER_OF(node, struct dedup, in_dedups);
         map_remove(&q->dedups, node);
-        mem_free(CONTAINER_OF(node, struct dedup, in_dedups));
+        account_add(q->accounts, d->account, ACCOUNT_DEDUPS,
+                    -(uint64_t)DEDUP_COST_BYTES);
+        mem_free(d);
     }
     map_fini(&q->dedups);
 }
@@ -131,6 +134,7 @@ dedup_insert(struct state *s, struct queue *q, struct dedup *d)
     map_insert(&q->dedups, &d->in_dedups, map_hash(d->bytes, d->size));
     tree_insert(&q->dedup_order, &d->in_order);
     s->dedups++;
+    account_add(&s->accounts, d->account, ACCOUNT_DEDUPS, DEDUP_COST_BYTES);
 }
 
 void
@@ -139,6 +143,7 @@ dedup_remove(struct state *s, struct queue *q, struct dedup *d)
     map_remove(&q->dedups, &d->in_dedups);
     tree_remove(&q->dedup_order, &d->in_order);
     s->dedups--;
+    account_add(&s->accounts, d->account, ACCOUNT_DEDUPS, -(uint64_t)DEDUP_COST_BYTES);
 }
 
 /* --- State operations --- */
@@ -177,6 +182,7 @@ dedup_add(struct state *s, struct queue *q, const struct record_publish *publish
         forget(s, q, dedup_next(q, NULL));
     struct dedup *d =
         dedup_new(publish->dedup, &publish->id, publish->fields.received_ms);
+    d->account = publish->fields.account;
     /* Excludes the id from a snapshot in progress. */
     d->snapshot_generation = s->snapshot_generation;
     dedup_insert(s, q, d);
@@ -198,7 +204,8 @@ uint64_t
 digest_dedup(const struct queue *q, const struct dedup *d)
 {
     uint64_t h = digest_mix_id(digest_mix(DIGEST_SEED, q->number), &d->id);
-    return digest_mix_bytes(digest_mix(h, d->received_ms), slice_of(d->bytes, d->size));
+    h = digest_mix(digest_mix(h, d->received_ms), d->account);
+    return digest_mix_bytes(h, slice_of(d->bytes, d->size));
 }
 
 void
@@ -207,6 +214,7 @@ snapshot_dedup_put(struct bytes *out, const struct queue *q, const struct dedup 
     bytes_put_u32(out, q->number);
     bytes_put(out, d->id.b, UUID_SIZE);
     bytes_put_u64(out, d->received_ms);
+    bytes_put_u64(out, d->account);
     bytes_put(out, d->bytes, d->size);
 }
 
@@ -217,13 +225,15 @@ snapshot_dedup_get(struct state *s, struct reader *r, uint64_t *digest)
     struct queue *q = state_queue(s, read_u32(r));
     read_copy(r, id.b, UUID_SIZE);
     uint64_t received_ms = read_u64(r);
+    uint64_t account = read_u64(r);
     struct slice bytes = read_slice(r, reader_left(r));
-    if (r->bad || q == NULL || received_ms >= RECORD_TIME_LIMIT || bytes.size == 0 ||
-        bytes.size > DEDUP_BYTES || q->dedups.count >= DEDUPS_MAX ||
-        dedup_lookup(q, bytes) != NULL ||
+    if (r->bad || q == NULL || received_ms >= RECORD_TIME_LIMIT ||
+        account > ACCOUNT_ID_MAX || bytes.size == 0 || bytes.size > DEDUP_BYTES ||
+        q->dedups.count >= DEDUPS_MAX || dedup_lookup(q, bytes) != NULL ||
         tree_find(&q->dedup_order, &id, compare_id) != NULL)
         return ST_CORRUPT;
     struct dedup *d = dedup_new(bytes, &id, received_ms);
+    d->account = account;
     dedup_insert(s, q, d);
     *digest += digest_dedup(q, d);
     return ST_OK;

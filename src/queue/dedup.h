@@ -19,6 +19,7 @@ struct dedup {
     struct tree_node in_order;
     struct uuid id;
     uint64_t received_ms;
+    uint64_t account; /* The publisher's account (queue/account.h). */
     /* The generation number of the last snapshot that has written this entry or must
      * skip it. */
     uint32_t snapshot_generation;
@@ -41,6 +42,16 @@ static inline uint64_t
 queue_memory_bytes(const struct queue *q)
 {
     return q->counts.memory_bytes + q->dedups.count * DEDUP_COST_BYTES;
+}
+
+/* Returns true if the queue's durable messages and deduplication ids leave no space for another
+ * message of cost_bytes. The result is the same on all nodes. */
+static inline bool
+queue_is_full_for(const struct queue *q, uint64_t cost_bytes)
+{
+    return q->counts.durable >= q->settings[SETTING_MAX_MESSAGES] ||
+           queue_memory_bytes(q) - q->counts.volatile_bytes + cost_bytes >
+               q->settings[SETTING_MAX_MESSAGES_MEMORY];
 }
 
 /* Initializes the queue's empty set of deduplication ids. */

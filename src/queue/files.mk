@@ -2,6 +2,7 @@
 noinst_LIBRARIES += src/queue/libqueue.a
 src_queue_libqueue_a_SOURCES = \
 	src/queue/access.c src/queue/access.h \
+	src/queue/account.c src/queue/account.h \
 	src/queue/admin.c src/queue/admin.h \
 	src/queue/apply.c \
 	src/queue/backlog.c src/queue/backlog.h \

@@ -66,7 +66,7 @@ count_in_subscription(const struct subscription *sub, const struct message *m)
 {
     struct shared_body *share = share_of(m);
     bool is_first = share == NULL || share->subscription_count++ == 0;
-    *sub->all_bytes += is_first ? message_cost_bytes(m) : MESSAGE_COST_BYTES;
+    *sub->all_bytes += message_cost_bytes(m) - (is_first ? 0 : m->body->size);
 }
 
 static void
@@ -74,7 +74,26 @@ uncount_in_subscription(const struct subscription *sub, const struct message *m)
 {
     struct shared_body *share = share_of(m);
     bool is_last = share == NULL || --share->subscription_count == 0;
-    *sub->all_bytes -= is_last ? message_cost_bytes(m) : MESSAGE_COST_BYTES;
+    *sub->all_bytes -= message_cost_bytes(m) - (is_last ? 0 : m->body->size);
+}
+
+/* Adds the message to the counters if sign is 1. If sign is UINT64_MAX, the unsigned arithmetic
+ * subtracts it. */
+static inline void
+add_counts(struct queue *q, const struct message *m, uint64_t sign)
+{
+    uint64_t bytes = sign * message_cost_bytes(m);
+    uint64_t shared_bytes = sign * message_shared_bytes(m);
+    q->counts.messages += sign;
+    if (m->fields.durability > 0)
+        q->counts.durable += sign;
+    else
+        q->counts.volatile_bytes += bytes;
+    q->counts.with_ttl += sign * (m->fields.ttl_ms > 0);
+    q->counts.memory_bytes += bytes;
+    q->counts.shared_bytes += shared_bytes;
+    *q->all_bytes += bytes - shared_bytes;
+    account_add(q->accounts, m->fields.account, ACCOUNT_MESSAGES, bytes - shared_bytes);
 }
 
 static void
@@ -82,12 +101,7 @@ count_message(struct queue *q, const struct message *m)
 {
     if (q->subscription != NULL)
         count_in_subscription(q->subscription, m);
-    q->counts.messages++;
-    q->counts.durable += m->fields.durability > 0;
-    q->counts.with_ttl += m->fields.ttl_ms > 0;
-    q->counts.memory_bytes += message_cost_bytes(m);
-    q->counts.shared_bytes += message_shared_bytes(m);
-    *q->all_bytes += message_cost_bytes(m) - message_shared_bytes(m);
+    add_counts(q, m, 1);
 }
 
 static void
@@ -95,12 +109,16 @@ uncount_message(struct queue *q, const struct message *m)
 {
     if (q->subscription != NULL)
         uncount_in_subscription(q->subscription, m);
-    q->counts.messages--;
-    q->counts.durable -= m->fields.durability > 0;
-    q->counts.with_ttl -= m->fields.ttl_ms > 0;
-    q->counts.memory_bytes -= message_cost_bytes(m);
-    q->counts.shared_bytes -= message_shared_bytes(m);
-    *q->all_bytes -= message_cost_bytes(m) - message_shared_bytes(m);
+    add_counts(q, m, UINT64_MAX);
+}
+
+void
+index_set_history_bytes(struct message *m, uint32_t bytes)
+{
+    assert(m->state != MESSAGE_NONE);
+    uncount_message(m->queue, m);
+    m->history_bytes = bytes;
+    count_message(m->queue, m);
 }
 
 static void
@@ -419,7 +437,9 @@ index_add_queue(struct state *s, struct queue *q)
     map_insert(&s->by_name, &q->in_by_name, map_hash(q->name, strlen(q->name)));
     map_insert(&s->by_number, &q->in_by_number, map_hash_u64(q->number));
     tree_insert(&s->names, &q->in_names);
+    s->deleted_queues -= q->is_deleted;
     q->is_deleted = false;
+    q->accounts = &s->accounts;
     q->all_bytes = &s->messages_bytes;
     if (q->subscription != NULL)
         index_add_subscription(q->subscription);
@@ -446,6 +466,7 @@ index_remove_queue(struct state *s, struct queue *q)
     map_remove(&s->by_number, &q->in_by_number);
     tree_remove(&s->names, &q->in_names);
     q->is_deleted = true;
+    s->deleted_queues++;
     raise_max_id(&s->max_untracked_id, &q->max_moved_id);
     s->queue_count--;
     q->tenant->usage[QUOTA_QUEUES]--;
@@ -489,6 +510,8 @@ free_messages(struct state *s, struct tree *ids)
         chain = chain->next;
         if (m->queue->subscription != NULL)
             uncount_in_subscription(m->queue->subscription, m);
+        account_add(&s->accounts, m->fields.account, ACCOUNT_MESSAGES,
+                    message_shared_bytes(m) - message_cost_bytes(m));
         m->state = MESSAGE_NONE;
         message_free(s, m);
     }
@@ -510,6 +533,7 @@ queue_unpin(struct state *s, struct queue *q)
     assert(q->pins > 0);
     if (--q->pins > 0)
         return;
+    s->deleted_queues -= q->is_deleted;
     keys_free(q->keys);
     free_messages(s, &q->messages);
     free_messages(s, &q->dead);
@@ -518,8 +542,7 @@ queue_unpin(struct state *s, struct queue *q)
     producers_fini(q);
     backlog_fini(q);
     mem_free(q->tasks);
-    mem_free(q->topic == NULL ? NULL : q->topic->segments);
-    mem_free(q->topic);
+    topic_free(s, q->topic);
     mem_free(q->subscription);
     map_fini(&q->by_id);
     map_fini(&q->by_session);

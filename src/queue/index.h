@@ -85,6 +85,9 @@ raise_max_id(struct uuid *max, const struct uuid *id)
  * is added at the end of that list except during a rollback or a snapshot load. */
 void index_move_message(struct message *m, const struct message_position *to);
 
+/* Sets m->history_bytes and updates the counters. The message must be in a queue. */
+void index_set_history_bytes(struct message *m, uint32_t bytes);
+
 /* Returns the list node of the session's last unacknowledged message whose
  * unacked_order is at most the given value, or the list head if there is none. */
 struct list_node *unacked_last_until(const struct session *x, uint64_t unacked_order);

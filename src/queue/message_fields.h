@@ -9,6 +9,7 @@
 
 #include "base/limits.h"
 #include "base/uuid.h"
+#include "queue/account.h"
 
 #include <stdbool.h>
 
@@ -33,6 +34,7 @@ enum attributes_kind {
  * memory per message. */
 struct message_fields {
     uint64_t received_ms; /* The cluster time at which the message was accepted. */
+    uint64_t account;     /* The publisher's account (queue/account.h). */
     uint32_t delay_secs;  /* The publish delay in seconds, counted from received_ms. */
     /* The milliseconds of the delay in addition to delay_secs, 0 to 999. */
     uint32_t delay_rest_ms;
@@ -52,7 +54,7 @@ struct message_fields {
     uint16_t envelope_size;
 };
 
-_Static_assert(sizeof(struct message_fields) == 40, "message_fields has no padding");
+_Static_assert(sizeof(struct message_fields) == 48, "message_fields has no padding");
 
 /* Returns the fields of a publish that specifies no options. */
 static inline struct message_fields
@@ -69,7 +71,8 @@ message_fields_default(void)
     X(2, attributes_kind, 0, 3)                                                        \
     X(3, delay_rest_ms, 0, 999)                                                        \
     X(4, ttl_ms, 0, UINT32_MAX)                                                        \
-    X(5, is_replayed, 0, 1)
+    X(5, is_replayed, 0, 1)                                                            \
+    X(6, account, 0, ACCOUNT_ID_MAX)
 
 /* Returns the earliest time at which the message may be delivered. */
 static inline uint64_t

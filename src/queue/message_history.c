@@ -10,7 +10,14 @@
 #include <assert.h>
 #include <string.h>
 
-#define MIN_CAPACITY 2
+#define MIN_CAPACITY         2
+/* The memory that is accounted to a history and to each of its events, including unused slots
+ * and the overhead of the allocations. */
+#define BASE_COST_BYTES      48u
+#define EVENT_COST_BYTES     32u
+/* The sizes of the fixed fields and of one event in an encoded history. */
+#define ENCODED_HEADER_BYTES 5u
+#define ENCODED_EVENT_BYTES  17u
 
 static const struct {
     const char *name;
@@ -92,6 +99,31 @@ msg_history_size(uint8_t capacity)
     return sizeof(struct msg_history) + capacity * sizeof(struct msg_history_event);
 }
 
+static uint32_t
+cost_bytes(uint8_t count, size_t text_bytes)
+{
+    return BASE_COST_BYTES + count * EVENT_COST_BYTES + (uint32_t)text_bytes;
+}
+
+uint32_t
+msg_history_encoded_cost(struct slice encoded)
+{
+    if (encoded.size == 0)
+        return 0;
+    uint8_t count = encoded.data[ENCODED_HEADER_BYTES - 1];
+    return cost_bytes(count, encoded.size - ENCODED_HEADER_BYTES -
+                                 count * ENCODED_EVENT_BYTES);
+}
+
+void
+msg_history_recount(struct message *m)
+{
+    index_set_history_bytes(
+        m, m->history == NULL
+               ? 0
+               : cost_bytes(m->history->count, msg_history_text(m).size));
+}
+
 /* Allocates or grows the history to hold one more event, up to MSG_HISTORY_MAX. */
 static struct msg_history *
 reserve_event(struct message *m)
@@ -144,6 +176,7 @@ msg_history_add(struct state *s,
         t->dropped++;
     }
     t->events[t->count++] = *event;
+    msg_history_recount(m);
 }
 
 void
@@ -163,6 +196,7 @@ msg_history_undo(struct message *m, const struct msg_history_event *lost)
         mem_free(t);
         m->history = NULL;
     }
+    msg_history_recount(m);
 }
 
 uint8_t
@@ -225,6 +259,7 @@ swap_text(struct state *s, struct message *m, struct blob *text)
         snapshot_touch(s->snapshot, m);
     struct blob *old = m->history->text;
     m->history->text = text;
+    msg_history_recount(m);
     return old;
 }
 

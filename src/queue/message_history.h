@@ -9,7 +9,7 @@
  * because they would evict the event that says why it was dead-lettered.
  *
  * The history is replicated and included in snapshots. Durability-0 messages have no
- * history. */
+ * history. A history counts towards the same memory limits as its message. */
 #ifndef HF_QUEUE_MESSAGE_HISTORY_H
 #define HF_QUEUE_MESSAGE_HISTORY_H
 
@@ -110,6 +110,12 @@ void msg_history_undo(struct message *m, const struct msg_history_event *lost);
 /* Restores the message's previous failure reason, for a rollback. Takes ownership of
  * the reference `old`. */
 void msg_history_undo_text(struct state *s, struct message *m, struct blob *old);
+
+/* Returns the memory that is accounted to a history, given its valid encoding or an empty
+ * slice. */
+uint32_t msg_history_encoded_cost(struct slice encoded);
+/* Updates m->history_bytes and the counters of its queue after its history has changed. */
+void msg_history_recount(struct message *m);
 
 /* Appends the contents of a SNAPSHOT_MSG_HISTORY frame. */
 void msg_history_encode(struct bytes *out, const struct msg_history *msg_history);

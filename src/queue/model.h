@@ -105,6 +105,8 @@ struct message {
     /* The group of messages that have the same message key (queue/keys.h), or NULL. */
     struct message_key_group *key;
     uint32_t deliveries; /* The number of times that the message was delivered. */
+    /* The memory that is accounted to `history`, including its failure reason. */
+    uint32_t history_bytes;
     struct delivery_info delivery;
     /* The generation number of the last snapshot that has written this message or must
      * skip it. */
@@ -177,6 +179,7 @@ struct queue_counts {
     uint64_t with_ttl; /* Messages that have their own time to live. */
     /* The memory use of all messages, as message_cost_bytes() counts it. */
     uint64_t memory_bytes;
+    uint64_t volatile_bytes; /* The portion of memory_bytes that has durability 0. */
     /* The portion of memory_bytes that is resident topic message data, which the
      * subscriptions of a topic share (queue/shared.h). */
     uint64_t shared_bytes;
@@ -195,6 +198,7 @@ enum rejection_reason {
     REJECTED_QUEUE_MEMORY,
     REJECTED_NODE_MEMORY,
     REJECTED_DISK_FULL,
+    REJECTED_QUOTA,
     REJECTED_TOO_LARGE,
     REJECTED_INVALID,
     REJECTION_REASONS
@@ -298,6 +302,7 @@ struct queue {
     struct notified notified;
     /* Points to the total message memory of all queues, state->messages_bytes. */
     uint64_t *all_bytes;
+    struct accounts *accounts;  /* Points to state->accounts. */
     struct queue_totals totals; /* The counters for metrics. Leader only. */
     struct stats_history *stats;
     struct stats_history *usage;
@@ -329,13 +334,13 @@ struct slice message_envelope(const struct message *m);
  * message. */
 struct record_publish message_publish(const struct message *m);
 /* The fixed overhead that each message counts towards memory limits, in addition to the
- * size of its contents. */
+ * size of its contents and its history. */
 #define MESSAGE_COST_BYTES 256
 
 static inline uint64_t
 message_cost_bytes(const struct message *m)
 {
-    return (uint64_t)m->body->size + MESSAGE_COST_BYTES;
+    return (uint64_t)m->body->size + m->history_bytes + MESSAGE_COST_BYTES;
 }
 
 /* Returns how many of the message's bytes are shared with its copies in other

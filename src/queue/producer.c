@@ -33,6 +33,12 @@ compare_nodes(const struct tree_node *a, const struct tree_node *b)
     return compare_number(&CONTAINER_OF(a, struct producer, in_producers)->number, b);
 }
 
+static uint64_t
+window_bytes(const struct producer_fields *f)
+{
+    return (uint64_t)(f->end - f->first) * PRODUCER_PUBLISH_COST_BYTES;
+}
+
 static void
 producer_free(struct producer *p)
 {
@@ -52,6 +58,10 @@ producers_fini(struct queue *q)
     struct producer *p;
     while ((p = producer_next(q, NULL)) != NULL) {
         tree_remove(&q->producers, &p->in_producers);
+        account_add(q->accounts, p->account, ACCOUNT_PRODUCERS,
+                    -(uint64_t)PRODUCER_COST_BYTES);
+        account_add(q->accounts, p->account, ACCOUNT_WINDOWS,
+                    -window_bytes(&p->fields));
         producer_free(p);
     }
 }
@@ -145,25 +155,36 @@ forget_through(struct producer *p, uint64_t seq)
 
 /* --- Memory accounting --- */
 
-static uint64_t
-cost_bytes(const struct producer_fields *f)
+/* Adds `bytes` to the counters of the state, the queue and the producer's account. The
+ * arithmetic is unsigned, so a negated value subtracts. */
+static void
+add_cost(struct state *s,
+         struct queue *q,
+         const struct producer *p,
+         enum account_counter counter,
+         uint64_t bytes)
 {
-    return PRODUCER_COST_BYTES +
-           (uint64_t)(f->end - f->first) * PRODUCER_PUBLISH_COST_BYTES;
+    q->producers_bytes += bytes;
+    s->producers_bytes += bytes;
+    account_add(&s->accounts, p->account, counter, bytes);
 }
 
+/* Updates the counters after the producer's fields have changed from *old. */
 static void
-replace_cost(struct state *s, struct queue *q, uint64_t old_bytes, uint64_t new_bytes)
+recount_window(struct state *s,
+               struct queue *q,
+               const struct producer *p,
+               const struct producer_fields *old)
 {
-    q->producers_bytes += new_bytes - old_bytes;
-    s->producers_bytes += new_bytes - old_bytes;
+    add_cost(s, q, p, ACCOUNT_WINDOWS, window_bytes(&p->fields) - window_bytes(old));
 }
 
 static void
 insert(struct state *s, struct queue *q, struct producer *p)
 {
     tree_insert(&q->producers, &p->in_producers);
-    replace_cost(s, q, 0, cost_bytes(&p->fields));
+    add_cost(s, q, p, ACCOUNT_PRODUCERS, PRODUCER_COST_BYTES);
+    add_cost(s, q, p, ACCOUNT_WINDOWS, window_bytes(&p->fields));
     s->producers++;
 }
 
@@ -171,16 +192,18 @@ static void
 unlink_producer(struct state *s, struct queue *q, struct producer *p)
 {
     tree_remove(&q->producers, &p->in_producers);
-    replace_cost(s, q, cost_bytes(&p->fields), 0);
+    add_cost(s, q, p, ACCOUNT_PRODUCERS, -(uint64_t)PRODUCER_COST_BYTES);
+    add_cost(s, q, p, ACCOUNT_WINDOWS, -window_bytes(&p->fields));
     s->producers--;
 }
 
 static struct producer *
-producer_new(const struct uuid *id)
+producer_new(const struct record_producer *fields)
 {
     struct producer *p = mem_calloc(1, sizeof *p);
-    p->number = uuid7_sequence(id);
-    p->id = *id;
+    p->number = uuid7_sequence(&fields->id);
+    p->id = fields->id;
+    p->account = fields->account;
     return p;
 }
 
@@ -222,14 +245,14 @@ producer_set(struct state *s, struct queue *q, const struct record_producer *fie
     struct producer *p = producer_find(q, uuid7_sequence(&fields->id));
     enum producer_change change = p == NULL ? PRODUCER_CREATED : PRODUCER_UPDATED;
     if (p == NULL) {
-        p = producer_new(&fields->id);
+        p = producer_new(fields);
         insert(s, q, p);
     }
     struct producer_fields old = p->fields;
     p->fields.generation = fields->generation;
     p->fields.used_ms = fields->used_ms;
     forget_through(p, fields->forgotten);
-    replace_cost(s, q, cost_bytes(&old), cost_bytes(&p->fields));
+    recount_window(s, q, p, &old);
     record_change(s, q, p, change, &old);
     return p;
 }
@@ -259,7 +282,7 @@ producer_add_publish(struct state *s,
     if (producer_window_size(p) == LIMIT_PRODUCER_WINDOW)
         forget_through(p, producer_window_at(p, 0)->seq);
     append(p, &(struct producer_publish){sequence->seq, publish->id});
-    replace_cost(s, q, cost_bytes(&old), cost_bytes(&p->fields));
+    recount_window(s, q, p, &old);
     record_change(s, q, p, PRODUCER_UPDATED, &old);
 }
 
@@ -274,8 +297,9 @@ producer_undo(struct state *s, const struct undo_record *undo)
         unlink_producer(s, q, p);
         producer_free(p);
     } else {
-        replace_cost(s, q, cost_bytes(&p->fields), cost_bytes(&undo->producer.old));
+        struct producer_fields undone = p->fields;
         p->fields = undo->producer.old;
+        recount_window(s, q, p, &undone);
     }
 }
 
@@ -293,7 +317,7 @@ digest_producers(uint64_t h, const struct queue *q)
     for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;) {
         h = digest_mix(digest_mix_id(h, &p->id), p->fields.generation);
         h = digest_mix(digest_mix(h, p->fields.used_ms), p->fields.forgotten);
-        h = digest_mix(h, producer_window_size(p));
+        h = digest_mix(digest_mix(h, p->account), producer_window_size(p));
         for (uint32_t i = 0; i < producer_window_size(p); i++) {
             const struct producer_publish *publish = producer_window_at(p, i);
             h = digest_mix_id(digest_mix(h, publish->seq), &publish->id);
@@ -317,7 +341,7 @@ producers_find_fault(const struct queue *q)
                 return "the sequence numbers of a producer do not increase";
             last = producer_window_at(p, i)->seq;
         }
-        bytes += cost_bytes(&p->fields);
+        bytes += PRODUCER_COST_BYTES + window_bytes(&p->fields);
     }
     return bytes == q->producers_bytes ? NULL
                                        : "the memory counter of the producers is wrong";
@@ -327,8 +351,8 @@ void
 snapshot_producer_put(struct bytes *out, const struct producer *p)
 {
     const struct producer_fields *f = &p->fields;
-    record_producer_put(
-        out, &(struct record_producer){p->id, f->generation, f->used_ms, f->forgotten});
+    record_producer_put(out, &(struct record_producer){p->id, f->generation, f->used_ms,
+                                                       f->forgotten, p->account});
     for (uint32_t i = 0; i < producer_window_size(p); i++) {
         bytes_put_u64(out, producer_window_at(p, i)->seq);
         bytes_put(out, producer_window_at(p, i)->id.b, UUID_SIZE);
@@ -343,7 +367,7 @@ snapshot_producer_get(struct state *s, struct queue *q, struct reader *r)
     if (r->bad || q == NULL || !record_producer_is_valid(&fields) ||
         producer_find(q, uuid7_sequence(&fields.id)) != NULL)
         return ST_CORRUPT;
-    struct producer *p = producer_new(&fields.id);
+    struct producer *p = producer_new(&fields);
     p->fields = (struct producer_fields){.generation = fields.generation,
                                          .used_ms = fields.used_ms,
                                          .forgotten = fields.forgotten};

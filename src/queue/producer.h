@@ -54,6 +54,7 @@ struct producer {
      * `id` is a secret. */
     uint64_t number;
     struct uuid id;
+    uint64_t account; /* The account of the first login (queue/account.h). */
     struct producer_fields fields;
     struct producer_publish *ring;
     uint32_t capacity; /* The number of slots in `ring`, a power of two or 0. */

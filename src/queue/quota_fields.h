@@ -32,7 +32,7 @@
     X(QUOTA_LINKS, "max-links", false, false, "attached AMQP links") \
     X(QUOTA_LONG_POLLS, "max-long-polls", false, false, "waiting SQS and SMQ receive requests") \
     X(QUOTA_QUEUES, "max-queues", false, false, "queues, topics and subscriptions that the key has created") \
-    X(QUOTA_STORED_BYTES, "max-stored-bytes", true, false, "bytes stored in the key's queues and topics") \
+    X(QUOTA_STORED_BYTES, "max-stored-bytes", true, false, "bytes that the key has published and that are still stored") \
     X(QUOTA_PUBLISH_RATE, "max-publish-rate", false, true, "published messages per second") \
     X(QUOTA_PUBLISH_BYTES_RATE, "max-publish-bytes-rate", true, true, "published bytes per second") \
     X(QUOTA_ADMIN_JOBS, "max-admin-jobs", false, false, "expensive admin commands that are queued or running")

@@ -83,6 +83,7 @@ record_producer_put(struct bytes *out, const struct record_producer *producer)
     bytes_put_u64(out, producer->generation);
     bytes_put_u64(out, producer->used_ms);
     bytes_put_u64(out, producer->forgotten);
+    bytes_put_u64(out, producer->account);
 }
 
 void
@@ -92,6 +93,7 @@ record_producer_get(struct reader *r, struct record_producer *ret_producer)
     ret_producer->generation = read_u64(r);
     ret_producer->used_ms = read_u64(r);
     ret_producer->forgotten = read_u64(r);
+    ret_producer->account = read_u64(r);
 }
 
 void

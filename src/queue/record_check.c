@@ -74,7 +74,8 @@ bool
 record_producer_is_valid(const struct record_producer *producer)
 {
     return producer->generation > 0 && producer->generation < RECORD_NUMBER_LIMIT &&
-           is_time(producer->used_ms) && producer->forgotten <= LIMIT_PRODUCER_SEQ;
+           is_time(producer->used_ms) && producer->forgotten <= LIMIT_PRODUCER_SEQ &&
+           producer->account <= ACCOUNT_ID_MAX;
 }
 
 bool

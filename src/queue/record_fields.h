@@ -89,6 +89,7 @@ struct record_producer {
     uint64_t generation;
     uint64_t used_ms;
     uint64_t forgotten;
+    uint64_t account; /* Used only if the record creates the producer. */
 };
 
 struct record_queue_create {

@@ -5,7 +5,7 @@
  *        │ reached max-deliveries or max-retries, or was rejected
  *        ▼
  *     failed ──► removed (on-exhausted, on-reject, or durability 0)
- *            ──► waiting in the dead-letter-queue, if that queue exists
+ *            ──► waiting in the dead-letter-queue, if that queue exists and is not full
  *            ──► a dead letter in its own queue
  *
  * A reply to an SQS or SMQ receive can contain several messages with the same ordered key. If
@@ -19,6 +19,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "queue/dedup.h"
 #include "queue/events.h"
 #include "queue/keys.h"
 #include "queue/leased.h"
@@ -227,6 +228,12 @@ message_dead_letter(struct state *s,
     events_count_dead_letter(s, m->queue);
     if (how->dead_letter_cb != NULL)
         how->dead_letter_cb(how->ctx, q);
+    /* A dead letter that stays in its own queue counts towards that queue's limits. A
+     * subscription's dead letters always move, because the subscription stops accepting
+     * messages while its dead-letter queue is full (broker/backfill.c). */
+    if (to != NULL && q->subscription == NULL &&
+        queue_is_full_for(to, message_cost_bytes(m)))
+        to = NULL;
     if (to == NULL || copy != NULL || reason == DEAD_DAMAGED) {
         message_to_dlq(s, m, reason, how->now_ms);
         return;

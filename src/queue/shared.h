@@ -75,16 +75,21 @@ static inline void
 message_hold_blob(struct state *s, struct message *m, struct blob *blob)
 {
     m->body = blob;
-    if (m->fields.envelope_size > 0 && share_of(m)->message_count++ == 0)
+    if (m->fields.envelope_size > 0 && share_of(m)->message_count++ == 0) {
         s->shared_bytes += blob->size;
+        account_add(&s->accounts, m->fields.account, ACCOUNT_SHARED, blob->size);
+    }
 }
 
 static inline void
 message_drop_blob(struct state *s, struct message *m)
 {
     if (m->fields.envelope_size > 0 && m->body != NULL &&
-        --share_of(m)->message_count == 0)
+        --share_of(m)->message_count == 0) {
         s->shared_bytes -= m->body->size;
+        account_add(&s->accounts, m->fields.account, ACCOUNT_SHARED,
+                    -(uint64_t)m->body->size);
+    }
     blob_put(m->body);
     m->body = NULL;
 }

@@ -364,9 +364,11 @@ load_msg_history(struct snapshot_loader *l, struct reader *r)
         return ST_CORRUPT;
     uint64_t without = digest_message(m);
     enum status status = msg_history_decode(r, m);
-    if (status == ST_OK)
-        l->messages_digest += digest_message(m) - without;
-    return status;
+    if (status != ST_OK)
+        return status;
+    msg_history_recount(m);
+    l->messages_digest += digest_message(m) - without;
+    return ST_OK;
 }
 
 /* Loads the delivery details of the most recently loaded message. */

@@ -22,6 +22,7 @@ state_new(void)
     tree_init(&s->names, queue_compare_names);
     tenants_init(s);
     access_init(s);
+    accounts_init(&s->accounts);
     s->events = events_new();
     s->next_queue = 1;
     s->format_version = FORMAT_VERSION_FIRST;
@@ -50,6 +51,7 @@ state_free(struct state *s)
     access_fini(s);
     tenants_fini(s);
     events_free(s->events);
+    accounts_fini(&s->accounts);
     message_pool_fini(&s->pool);
     mem_free(s);
 }

@@ -88,6 +88,9 @@ struct state {
     struct tenant *anonymous; /* The tenant of anonymous AMQP clients. */
     struct message_pool pool;
     uint32_t queue_count;
+    /* The number of queues that were deleted but are still referenced. */
+    uint32_t deleted_queues;
+    struct accounts accounts; /* What each tenant has stored (queue/account.h). */
     /* The memory that the resident messages of all queues use, except for the topic message data
      * that shared_bytes counts. */
     uint64_t messages_bytes;

@@ -107,6 +107,7 @@ count_message(struct walk *walk, const struct message *m)
     walk->counts.durable += m->fields.durability > 0;
     walk->counts.with_ttl += m->fields.ttl_ms > 0;
     walk->counts.memory_bytes += message_cost_bytes(m);
+    walk->counts.volatile_bytes += m->fields.durability > 0 ? 0 : message_cost_bytes(m);
     walk->counts.shared_bytes += message_shared_bytes(m);
     walk->waiting += m->state == MESSAGE_WAITING;
 }
@@ -285,6 +286,8 @@ check_counts(const struct walk *walk)
            check_count(walk, "durable messages", stored->durable, is->durable) &&
            check_count(walk, "messages with a ttl", stored->with_ttl, is->with_ttl) &&
            check_count(walk, "bytes", stored->memory_bytes, is->memory_bytes) &&
+           check_count(walk, "durability-0 bytes", stored->volatile_bytes,
+                       is->volatile_bytes) &&
            check_count(walk, "shared bytes", stored->shared_bytes, is->shared_bytes) &&
            check_count(walk, "saved sessions", stored->saved_sessions,
                        is->saved_sessions) &&
@@ -362,6 +365,9 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
         if (!check_queue(s, q, ret_fault))
             return false;
     }
+    const char *fault = accounts_find_fault(s);
+    if (fault != NULL)
+        return fails(&walk, "%s", fault);
     return check_count(&walk, "queues", s->queue_count, count) &&
            check_count(&walk, "bytes of all queues", s->messages_bytes, bytes) &&
            check_count(&walk, "deduplication ids of all queues", s->dedups, dedups) &&

@@ -125,8 +125,10 @@ decode_contents(struct reader *r, struct stored_message *stored)
     stored->key = slice_of(slice_end(stored->body), m->fields.key_size);
     stored->attributes = in.attributes;
     stored->envelope = in.envelope;
-    return reader_done(&delivery) && state_is_valid(m, in.consumer) &&
-           (history_size == 0 || msg_history_is_valid(stored->history));
+    if (history_size > 0 && !msg_history_is_valid(stored->history))
+        return false;
+    m->history_bytes = msg_history_encoded_cost(stored->history);
+    return reader_done(&delivery) && state_is_valid(m, in.consumer);
 }
 
 enum status

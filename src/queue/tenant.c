@@ -21,6 +21,7 @@ tenant_new(struct state *s)
 {
     struct tenant *t = mem_calloc(1, sizeof *t);
     t->refs = 1;
+    t->accounts = &s->accounts;
     list_push_back(&s->tenants, &t->in_tenants);
     return t;
 }
@@ -42,6 +43,7 @@ tenant_acquire(struct state *s, struct slice id)
         return tenant_get(t);
     t = tenant_new(s);
     memcpy(t->id, id.data, id.size);
+    t->account = account_id_of_key(id);
     map_insert(&s->tenants_by_id, &t->in_by_id, map_hash(id.data, id.size));
     return t;
 }
@@ -85,6 +87,14 @@ tenant_number(uint32_t key, const struct queue *q)
     return TENANT_OF_QUEUE | q->number;
 }
 
+uint64_t
+tenant_usage(const struct tenant *t, enum quota_id id)
+{
+    return id == QUOTA_STORED_BYTES
+               ? account_stored_bytes(account_find(t->accounts, t->account))
+               : t->usage[id];
+}
+
 void
 tenants_init(struct state *s)
 {
@@ -106,6 +116,8 @@ tenant_adopt(struct state *s, struct queue *q, struct slice owner)
 {
     assert(q->tenant == NULL);
     q->tenant = owner.size > 0 ? tenant_acquire(s, owner) : tenant_new(s);
-    if (owner.size == 0)
-        q->tenant->queue = q->number;
+    if (owner.size > 0)
+        return;
+    q->tenant->queue = q->number;
+    q->tenant->account = account_id_of_queue(q->number);
 }

@@ -26,11 +26,15 @@ struct tenant {
     /* The access key's id, or TENANT_ANONYMOUS_ID. Empty for a queue without an owner. */
     char id[LIMIT_ACCESS_ID_BYTES + 1];
     uint32_t queue; /* If the id is empty, the number of the queue. Otherwise 0. */
+    uint64_t
+        account; /* The id of the account that counts its stored bytes (queue/account.h). */
+    const struct accounts *accounts; /* Points to state->accounts. */
     /* The access key with this id, or NULL if there is none. */
     const struct stored_access *key;
     struct quotas quotas; /* A copy of the key's quotas. All automatic without a key. */
     /* The current usage as far as this node knows it. The module that enforces a quota
-     * maintains its element. */
+     * maintains its element. Read it with tenant_usage(), because the stored bytes are in the
+     * tenant's account instead. */
     uint64_t usage[QUOTA_COUNT];
     /* The requests that this node has rejected because of each quota (broker/quota.h). */
     uint64_t rejected[QUOTA_COUNT];
@@ -63,6 +67,9 @@ tenant_of_key(const struct state *s, uint32_t key, const struct queue *q);
 /* Returns the number by which other nodes and threads know the tenant of a client with this key
  * number on the queue q. See login_token.tenant. */
 uint64_t tenant_number(uint32_t key, const struct queue *q);
+
+/* Returns how much of a resource the tenant uses, as far as this node knows. */
+uint64_t tenant_usage(const struct tenant *t, enum quota_id id);
 
 /* --- Internal to src/queue --- */
 

@@ -113,6 +113,31 @@ topic_create(struct state *s, struct queue *q)
     q->topic->since_ms = q->topic->last_ms = q->created_ms;
 }
 
+/* Adds segments[from] to segments[to - 1] to their accounts if sign is 1, and subtracts them if
+ * sign is UINT64_MAX. */
+static void
+charge_segments(struct accounts *accounts,
+                const struct topic *t,
+                uint32_t from,
+                uint32_t to,
+                uint64_t sign)
+{
+    for (uint32_t i = from; i < to; i++)
+        charges_apply(accounts, t->segments[i].charges, ACCOUNT_ARCHIVE, sign);
+}
+
+void
+topic_free(struct state *s, struct topic *t)
+{
+    if (t == NULL)
+        return;
+    charge_segments(&s->accounts, t, t->first, t->count, UINT64_MAX);
+    for (uint32_t i = 0; i < t->count; i++)
+        mem_free(t->segments[i].charges);
+    mem_free(t->segments);
+    mem_free(t);
+}
+
 static struct undo_record *
 undo_topic(struct state *s, struct topic *t)
 {
@@ -120,6 +145,7 @@ undo_topic(struct state *s, struct topic *t)
     if (undo == NULL)
         return NULL;
     undo->topic.topic = t;
+    undo->topic.accounts = &s->accounts;
     undo->topic.end = t->end;
     undo->topic.last_ms = t->last_ms;
     undo->topic.since_ms = t->since_ms;
@@ -138,7 +164,7 @@ add_segment(struct topic *t, const struct archive_segment *segment)
 }
 
 static void
-add_to_manifest(struct topic *t, const struct record_publish *publish)
+add_to_manifest(struct state *s, struct topic *t, const struct record_publish *publish)
 {
     if (publish->location.offset == 0)
         add_segment(t,
@@ -152,6 +178,10 @@ add_to_manifest(struct topic *t, const struct record_publish *publish)
     last->count++;
     last->size_bytes += (uint32_t)publish->encoded.size;
     last->crc = crc32c(last->crc, publish->encoded.data, publish->encoded.size);
+    charges_add(&last->charges, publish->fields.account,
+                (uint32_t)publish->encoded.size);
+    account_add(&s->accounts, publish->fields.account, ACCOUNT_ARCHIVE,
+                publish->encoded.size);
     t->end.position = end_of(last);
 }
 
@@ -167,10 +197,12 @@ topic_publish(struct state *s,
     assert(envelope.sequence == t->end.sequence &&
            publish->fields.received_ms >= t->last_ms &&
            "the record's sequence number or time is out of order");
-    undo_topic(s, t);
+    struct undo_record *undo = undo_topic(s, t);
+    if (undo != NULL)
+        undo->topic.account = publish->fields.account;
     t->last_ms = publish->fields.received_ms;
     if (publish->location.is_archived)
-        add_to_manifest(t, publish);
+        add_to_manifest(s, t, publish);
     else
         t->since_ms = t->last_ms + 1;
     t->end.sequence++;
@@ -206,6 +238,8 @@ topic_record_damage(struct topic *t, const struct record_publish *publish)
 static void
 remove_dropped(struct topic *t, uint32_t count)
 {
+    for (uint32_t i = 0; i < count; i++)
+        mem_free(t->segments[i].charges);
     t->first -= count;
     t->count -= count;
     memmove(t->segments, t->segments + count, t->count * sizeof *t->segments);
@@ -218,6 +252,7 @@ topic_trim(struct state *s, struct queue *q, uint32_t count)
     assert(t != NULL && count > 0 && count <= t->count - t->first &&
            "the record trims segments that do not exist");
     struct undo_record *undo = undo_topic(s, t);
+    charge_segments(&s->accounts, t, t->first, t->first + count, UINT64_MAX);
     t->first += count;
     if (t->since_ms <= t->segments[t->first - 1].last_ms)
         t->since_ms = t->segments[t->first - 1].last_ms + 1;
@@ -242,11 +277,16 @@ topic_undo(const struct undo_record *undo)
     struct topic *t = undo->topic.topic;
     if (t->end.position != undo->topic.end.position) {
         struct archive_segment *last = &t->segments[t->count - 1];
+        uint64_t change = undo->topic.end.position - t->end.position;
+        charges_add(&last->charges, undo->topic.account, (uint32_t)change);
+        account_add(undo->topic.accounts, undo->topic.account, ACCOUNT_ARCHIVE, change);
         last->size_bytes = (uint32_t)(undo->topic.end.position - last->start.position);
         last->last_ms = undo->topic.last_ms;
         last->crc = undo->topic.crc;
         t->count -= --last->count == 0;
     }
+    charge_segments(undo->topic.accounts, t, t->first - undo->topic.dropped, t->first,
+                    1);
     t->first -= undo->topic.dropped;
     t->end = undo->topic.end;
     t->last_ms = undo->topic.last_ms;
@@ -272,6 +312,7 @@ snapshot_segment_put(struct bytes *out, const struct archive_segment *segment)
     bytes_put_u32(out, segment->count);
     bytes_put_u32(out, segment->size_bytes);
     bytes_put_u32(out, segment->crc);
+    charges_encode(out, segment->charges);
 }
 
 /* The loaded archive starts empty, and each segment frame advances its end. */
@@ -301,12 +342,16 @@ snapshot_segment_get(struct queue *q, struct reader *r)
     segment.count = read_u32(r);
     segment.size_bytes = read_u32(r);
     segment.crc = read_u32(r);
+    segment.charges = charges_decode(r, segment.size_bytes);
     if (t == NULL || !reader_done(r) || segment.start.position != t->end.position ||
         segment.count == 0 || segment.count > segment.size_bytes ||
         segment.size_bytes > ARCHIVE_SEGMENT_BYTES + LIMIT_ENTRY_BYTES ||
         segment.start.sequence + segment.count > t->end.sequence ||
-        segment.first_ms > segment.last_ms || segment.last_ms > t->last_ms)
+        segment.first_ms > segment.last_ms || segment.last_ms > t->last_ms) {
+        mem_free(segment.charges);
         return ST_CORRUPT;
+    }
+    charges_apply(q->accounts, segment.charges, ACCOUNT_ARCHIVE, 1);
     add_segment(t, &segment);
     t->end.position = end_of(&segment);
     return ST_OK;

@@ -34,6 +34,8 @@ struct archive_segment {
     uint32_t count;
     uint32_t size_bytes;
     uint32_t crc; /* The CRC-32C of the entire segment. */
+    /* The bytes that each account has in the segment (queue/account.h). The topic owns the table. */
+    struct charges *charges;
 };
 
 struct topic {
@@ -118,6 +120,10 @@ void topic_trim(struct state *s, struct queue *q, uint32_t count);
 /* Corrects the manifest after a message with a corrupt body (queue/salvage.h) was just
  * archived, so that the segment checksum matches the original body. */
 void topic_record_damage(struct topic *t, const struct record_publish *publish);
+
+/* Frees the topic of a queue that is being freed. t may be NULL. */
+void topic_free(struct state *s, struct topic *t);
+
 struct undo_record;
 
 /* Makes the change in an UNDO_TOPIC undo record final, by discarding the trimmed

@@ -141,6 +141,8 @@ struct undo_record {
         } tasks;
         struct {
             struct topic *topic;
+            struct accounts *accounts;
+            uint64_t account; /* The account of the message that was archived. */
             struct cursor end;
             uint64_t last_ms;
             uint64_t since_ms;

@@ -123,6 +123,9 @@ enum broken {
     BROKEN_HISTORY_REPORT,
     BROKEN_DROPPED,
     BROKEN_MANIFEST,
+    BROKEN_ACCOUNT_UNDO,
+    BROKEN_ACCOUNT_MOVE,
+    BROKEN_DEAD_LIMIT,
 
     BROKEN_BACKLOG_SYNC, /* The paging mutants, which tests/sim/mutant.c describes. */
     BROKEN_REMOVAL,

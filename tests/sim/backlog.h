@@ -55,6 +55,9 @@ struct deep_message {
 struct deep {
     /* The first group of fields is chosen at the start of the run. */
     enum key_mode key_mode;
+    /* The max-messages of DEEP_DEAD_QUEUE, or 0 if that queue is unlimited. It then also has a
+     * max-messages-memory, so that either limit can be reached first. */
+    uint32_t dead_max;
     bool has_dead_queue; /* If set, dead letters go to DEEP_DEAD_QUEUE. */
     bool has_spare_queue;
     uint32_t retention_secs;
@@ -106,6 +109,9 @@ void deep_purged(struct sim *s, const struct queue *q, const struct bulk *bulk);
  * segment. */
 void
 deep_check_shared(struct sim *s, const struct state *state, const struct message *m);
+
+/* Checks that the dead-letter queue is within its limit. */
+void deep_check_state(struct sim *s, const struct state *state);
 
 /* Checks that the queue is drained and that no message is lost. */
 void deep_finish(struct sim *s, const struct state *state);

@@ -182,7 +182,11 @@ checker_message(struct sim *s,
                 const struct message_fields *fields)
 {
     struct message_fields wanted = m->fields;
-    /* The broker sets received_ms, so it is not compared. */
+    if (fields->account == 0)
+        sim_violation(s, "fields-intact: m%llu is charged to no tenant",
+                      (unsigned long long)m->key);
+    /* The broker sets these fields, so they are not compared. */
+    wanted.account = fields->account;
     wanted.received_ms = fields->received_ms;
     wanted.body_crc = fields->body_crc;
     if (memcmp(fields, &wanted, sizeof wanted) != 0)

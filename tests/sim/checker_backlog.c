@@ -5,6 +5,7 @@
  *   purged         A purge leaves no message that was confirmed before the request.
  *   no-circle      While a consumer is idle, no message is paged out to shared segments
  *                  twice.
+ *   dead-limit     The dead-letter queue never exceeds its max-messages.
  *   drained        No message waits at the end.
  *   no-loss        A message exists until it can expire or a client tries to remove it.
  *
@@ -210,6 +211,18 @@ count_copies(struct sim *s, const struct queue *q, uint8_t *copies)
     struct message_walk walk = walk_begin(q, WALK_ALL);
     for (const struct message *m; (m = walk_next(&walk)) != NULL;)
         copies[number_of(s, check_message(s, &m->id, m->body, &m->fields))]++;
+}
+
+void
+deep_check_state(struct sim *s, const struct state *state)
+{
+    const struct queue *q =
+        state_queue_by_name(state, slice_from_text(DEEP_DEAD_QUEUE));
+    if (q != NULL && s->deep->dead_max > 0 && q->counts.messages > s->deep->dead_max)
+        sim_violation(s,
+                      "dead-limit: the dead-letter queue has %" PRIu64
+                      " messages, but its limit is %u",
+                      q->counts.messages, s->deep->dead_max);
 }
 
 void

@@ -160,6 +160,7 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
     if (!state_check(state, fault))
         sim_violation(s, "node %u: state_check: %s", n->id, fault);
     tasks_check_state(s, state);
+    deep_check_state(s, state);
     topics_check_state(s, n);
     const char *what = broker_check(replica_broker(n->replica));
     if (what != NULL)

@@ -15,6 +15,7 @@ deep_open(struct sim *s)
     struct deep *d = s->deep = mem_calloc(1, sizeof *d);
     d->key_mode = (enum key_mode)sim_range(s, KEY_MODE_NONE, KEY_MODE_FAIR);
     d->has_dead_queue = sim_chance(s, 400);
+    d->dead_max = sim_chance(s, 500) ? (uint32_t)sim_range(s, 1, 8) : 0;
     d->has_spare_queue = sim_chance(s, 250);
     d->retention_secs = sim_chance(s, 150) ? (uint32_t)sim_range(s, 2, 5) : 0;
     d->variety = sim_chance(s, 300) ? 0 : (uint32_t)sim_range(s, 50, 400);
@@ -45,6 +46,9 @@ create_queue(const struct deep *d, struct sim_node *n, const char *name)
         spec.settings[SETTING_RETENTION_SECS] = d->retention_secs;
         spec.settings[SETTING_KEY_MODE] = d->key_mode;
         spec.settings[SETTING_KEY_LIMIT] = DEEP_KEY_LIMIT;
+    } else if (strcmp(name, DEEP_DEAD_QUEUE) == 0 && d->dead_max > 0) {
+        spec.settings[SETTING_MAX_MESSAGES] = d->dead_max;
+        spec.settings[SETTING_MAX_MESSAGES_MEMORY] = 3000;
     }
     (void)!broker_create_queue(replica_broker(n->replica), &spec, &batch);
 }

@@ -351,6 +351,16 @@ static const struct mutant mutants[] = {
     {.name = "manifest-checksum",
      .what = "a rollback leaves a segment's checksum wrong",
      .broken = BROKEN_MANIFEST},
+    /* The mutants of accounts and of the limits of dead-letter queues. */
+    {.name = "account-rollback",
+     .what = "a rollback refunds an archived message to the wrong account",
+     .broken = BROKEN_ACCOUNT_UNDO},
+    {.name = "account-dead-letter",
+     .what = "a dead letter in another queue is no longer charged to its publisher",
+     .broken = BROKEN_ACCOUNT_MOVE},
+    {.name = "dead-letter-limit",
+     .what = "dead letters enter a queue that is full",
+     .broken = BROKEN_DEAD_LIMIT},
     /* The mutants of paging. */
     {.name = "unsynced-backlog",
      .what = "a snapshot is finished before the backlog files are synced",

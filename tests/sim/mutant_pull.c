@@ -27,6 +27,8 @@ __wrap_queue_create(struct state *s,
     struct queue *q = __real_queue_create(s, number, create, now_ms);
     uint64_t *secs = &q->settings[SETTING_RETENTION_SECS];
     *secs += *secs != 0 && mutant_breaks(BROKEN_LATE);
+    if (mutant_breaks(BROKEN_DEAD_LIMIT))
+        q->settings[SETTING_MAX_MESSAGES] = setting_info(SETTING_MAX_MESSAGES)->max;
     return q;
 }
 

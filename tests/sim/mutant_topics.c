@@ -68,5 +68,6 @@ __wrap_topic_undo(const struct undo_record *note)
 {
     struct undo_record changed = *note;
     changed.topic.crc += mutant_breaks(BROKEN_MANIFEST);
+    changed.topic.account += mutant_breaks(BROKEN_ACCOUNT_UNDO);
     __real_topic_undo(&changed);
 }

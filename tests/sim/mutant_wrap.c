@@ -165,6 +165,9 @@ __wrap_message_move(struct state *s,
 {
     struct message_position position = *to;
     bool is_back = m->state == MESSAGE_LEASED && to->state == MESSAGE_WAITING;
+    if (to->queue != m->queue && mutant_breaks(BROKEN_ACCOUNT_MOVE))
+        account_add(&s->accounts, m->fields.account, ACCOUNT_MESSAGES,
+                    -message_cost_bytes(m));
     if (is_back && mutant_breaks(BROKEN_HANDLE))
         position.delivery.lease = 0;
     if (is_back && mutant_breaks(BROKEN_COUNT))

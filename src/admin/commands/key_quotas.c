@@ -83,13 +83,14 @@ show_quota(struct command *command,
     quota_put_json(w, "limit", limit);
     json_put_bool(w, "explicit", quota_get(&t->quotas, id) != QUOTA_AUTO);
     if (is_known)
-        json_put_u64(w, "usage", t->usage[id]);
+        json_put_u64(w, "usage", tenant_usage(t, id));
     json_put_u64(w, "rejected", t->rejected[id]);
     json_put_string(w, "help", quota_info(id)->help);
     json_object_end(w);
     bytes_printf(&command->text, "\n%-22s  %14s  %14s  %10" PRIu64,
                  quota_info(id)->name, quota_format(limit).text,
-                 is_known ? quota_format(t->usage[id]).text : "-", t->rejected[id]);
+                 is_known ? quota_format(tenant_usage(t, id)).text : "-",
+                 t->rejected[id]);
 }
 
 void
@@ -129,7 +130,7 @@ key_quotas_summarize(struct json_writer *w, const struct tenant *t)
             exceeded = id;
     }
     json_put_u64(w, "queues", t->usage[QUOTA_QUEUES]);
-    json_put_u64(w, "stored_bytes", t->usage[QUOTA_STORED_BYTES]);
+    json_put_u64(w, "stored_bytes", tenant_usage(t, QUOTA_STORED_BYTES));
     if (limits.size > 0)
         json_put_text(w, "limits", slice_of(limits.data, limits.size));
     if (exceeded != QUOTA_COUNT)

@@ -26,6 +26,7 @@ Suite *suite_paging(void);
 Suite *suite_rpc(void);
 Suite *suite_queues(void);
 Suite *suite_admission(void);
+Suite *suite_storage_quota(void);
 Suite *suite_stats(void);
 Suite *suite_tasks(void);
 Suite *suite_scan(void);

@@ -120,6 +120,7 @@ END_TEST
 
 START_TEST(an_unlimited_queue_leaves_memory_for_other_queues)
 {
+    world_lift_quotas(&w);
     w.b->messages_max = 8 * (MESSAGE_COST_BYTES + 1);
     for (int i = 0; i < 5; i++)
         ck_assert_uint_eq(code_of(publish(0)), 0);
@@ -252,6 +253,7 @@ END_TEST
 START_TEST(all_queues_share_a_memory_limit)
 {
     set_memory_limit(1u << 20);
+    world_lift_quotas(&w);
     w.b->messages_max = 2 * 257;
     ck_assert_uint_eq(code_of(publish(1)), 0);
     ck_assert_uint_eq(code_of(publish(0)), 0);

@@ -323,6 +323,7 @@ END_TEST
 START_TEST(a_new_producer_evicts_the_longest_idle_one)
 {
     uint64_t max = _i == 0 ? PRODUCERS_EXTRA_MAX + 2 : 4;
+    world_lift_quotas(w);
     set_setting(w, SETTING_MAX_TASKS, 2);
     if (_i == 1)
         w->b->messages_max = 4 * 8192;
@@ -343,6 +344,7 @@ END_TEST
 
 START_TEST(windows_stop_growing_at_their_share_of_the_memory)
 {
+    world_lift_quotas(w);
     w->b->messages_max = 8 * 100 * PRODUCER_PUBLISH_COST_BYTES;
     struct result large = log_in(1, NULL);
     struct result small = log_in(2, NULL);
@@ -360,6 +362,16 @@ START_TEST(windows_stop_growing_at_their_share_of_the_memory)
     advance(30000);
     (void)log_in(4, NULL);
     ck_assert(producer_find(queue(), large.token.producer) == NULL);
+}
+END_TEST
+
+START_TEST(a_tenant_leaves_a_tenth_of_the_memory_for_windows)
+{
+    w->b->messages_max = 8 * 100 * PRODUCER_PUBLISH_COST_BYTES;
+    struct result login = log_in(1, NULL);
+    for (uint64_t seq = 1; seq <= 110; seq++)
+        ck_assert_uint_eq(publish(1, seq, 0).code, 0);
+    ck_assert_uint_eq(window_size(&login), 90);
 }
 END_TEST
 
@@ -405,6 +417,7 @@ END_TEST
 
 START_TEST(dedup_ids_leave_memory_for_messages)
 {
+    world_lift_quotas(w);
     w->b->messages_max = 4 * 2 * DEDUP_COST_BYTES;
     (void)log_in(1, NULL);
     ck_assert_uint_eq(publish_with_dedup(0, "a") + publish_with_dedup(0, "b"), 0);
@@ -439,6 +452,7 @@ suite_producer(void)
     tcase_add_test(tc, a_new_leader_restarts_the_idle_time);
     tcase_add_loop_test(tc, a_new_producer_evicts_the_longest_idle_one, 0, 2);
     tcase_add_test(tc, windows_stop_growing_at_their_share_of_the_memory);
+    tcase_add_test(tc, a_tenant_leaves_a_tenth_of_the_memory_for_windows);
     tcase_add_test(tc, deleting_the_queue_deletes_its_producers);
     tcase_add_test(tc, a_retry_of_a_publish_with_a_duplicate_dedup_id_succeeds);
     tcase_add_test(tc, dedup_ids_count_against_the_memory_limit_of_the_queue);

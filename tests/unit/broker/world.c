@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/segments.h"
 #include "queue/backlog.h"
+#include "queue/tenant.h"
 
 #include <assert.h>
 #include <string.h>
@@ -289,6 +290,12 @@ struct queue *
 world_queue(struct world *w)
 {
     return state_queue_by_name(w->state, slice_from_text("demo"));
+}
+
+void
+world_lift_quotas(struct world *w)
+{
+    world_queue(w)->tenant->quotas.is_exempt = true;
 }
 
 struct request *

@@ -157,6 +157,15 @@ rig_queue(struct rig *rig, const char *name, uint64_t max_tasks)
     return state_queue_by_name(rig->a, slice_from_text(name));
 }
 
+/* The accounts take turns without using the random sequence. Two of them share a cache slot. */
+uint64_t
+rig_account(const struct rig *rig)
+{
+    static const uint64_t accounts[] = {0, 2, 2 + 2 * ACCOUNT_CACHE_SLOTS,
+                                        ACCOUNT_ID_MAX};
+    return accounts[(rig->now_ms + rig->a->messages_bytes) % 4];
+}
+
 struct message *
 rig_publish(struct rig *rig, struct queue *q, uint8_t durability, const char *body)
 {
@@ -169,6 +178,7 @@ rig_publish(struct rig *rig, struct queue *q, uint8_t durability, const char *bo
     publish->fields.delay_secs =
         rig_random(rig, 4) == 0 ? (uint32_t)rig_random(rig, 172801) : 0;
     publish->fields.durability = durability;
+    publish->fields.account = rig_account(rig);
     const char *key = rig_random(rig, 3) == 0 ? "order-1234" : "";
     if (rig_random(rig, 3) == 0)
         key = "order-5";

@@ -73,6 +73,9 @@ struct uuid rig_id(struct rig *rig);
 /* Creates a queue with a random key mode. */
 struct queue *rig_queue(struct rig *rig, const char *name, uint64_t max_tasks);
 
+/* Returns one of a few account ids. */
+uint64_t rig_account(const struct rig *rig);
+
 /* Publishes a message with a random delay, message key, attributes and deduplication
  * id. */
 struct message *

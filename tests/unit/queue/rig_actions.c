@@ -259,12 +259,13 @@ act_producer(struct rig *rig, struct queue *q)
     struct record record = {.type = RECORD_PRODUCER_SET, .queue = q->number};
     uint64_t choice = rig_random(rig, 3);
     if (p == NULL || choice == 0) {
-        record.producer = (struct record_producer){rig_id(rig), 1, rig->now_ms, 0};
+        record.producer =
+            (struct record_producer){rig_id(rig), 1, rig->now_ms, 0, rig_account(rig)};
     } else {
         record.type = choice == 1 ? RECORD_PRODUCER_SET : RECORD_PRODUCER_DELETE;
-        record.producer =
-            (struct record_producer){p->id, p->fields.generation + 1, rig->now_ms,
-                                     rig_random(rig, producer_last_seq(p) + 1)};
+        record.producer = (struct record_producer){
+            p->id, p->fields.generation + 1, rig->now_ms,
+            rig_random(rig, producer_last_seq(p) + 1), p->account};
     }
     rig_apply(rig, &record);
 }

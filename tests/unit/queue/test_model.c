@@ -1,6 +1,7 @@
 /* Compares the state with a naive model that scans arrays. The model follows the rules
  * of the base protocol. Both must agree on the consumer of each message and on the
  * order of the messages. */
+#include "queue/message_history.h"
 #include "queue/state.h"
 
 #include "rig.h"
@@ -102,9 +103,14 @@ compare(const struct model *model, const struct state *s, const struct queue *q)
     ck_assert_uint_eq(q->counts.dead,
                       select_messages(model, MESSAGE_DEAD, 0, expected));
     uint64_t memory_bytes = 0;
-    for (i = 0; i < model->message_count; i++)
-        if (model->messages[i].state != MESSAGE_NONE)
-            memory_bytes += model->messages[i].size_bytes + 256;
+    for (i = 0; i < model->message_count; i++) {
+        if (model->messages[i].state == MESSAGE_NONE)
+            continue;
+        const struct msg_history *history =
+            queue_message(q, &model->messages[i].id)->history;
+        memory_bytes += model->messages[i].size_bytes + 256 +
+                        (history == NULL ? 0 : 48 + 32u * history->count);
+    }
     ck_assert_uint_eq(q->counts.memory_bytes, memory_bytes);
     rig_check(s);
 }
