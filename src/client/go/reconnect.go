@@ -15,6 +15,8 @@ const (
 	maxBackoff      = 3 * time.Second
 	stableAfter     = 5 * time.Second
 	warningInterval = time.Minute
+	// A node that refuses to resume a session is working, so the pause stays short.
+	resumeBackoff = 500 * time.Millisecond
 	// A node that is catching up may not know a queue yet, so several nodes must report that the queue does not exist.
 	minMissingReports = 3
 )
@@ -100,6 +102,9 @@ func (c *config) maintain(ctx context.Context, to target, role role) error {
 		r.reportDisconnection(address, err, wasStable)
 		if wasStable || replies > 1 {
 			backoff = minBackoff
+		}
+		if err.Code == codeCannotResume {
+			backoff = min(backoff, resumeBackoff)
 		}
 		r.startOutageTimer()
 		sleep(ctx, backoff/2+time.Duration(rand.Int63n(int64(backoff/2))))

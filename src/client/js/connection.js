@@ -8,6 +8,7 @@ import { Code, HoldfastError } from "./errors.js";
 const MAX_IDLE_INTERVALS = 3;
 const MIN_BACKOFF_MS = 100;
 const MAX_BACKOFF_MS = 3000;
+const RESUME_BACKOFF_MS = 500; // A node that refuses to resume a session is working, so the pause stays short.
 const STABLE_MS = 5000;
 const WARNING_INTERVAL_MS = 60000;
 // A node that is catching up may not know a queue yet, so several nodes must report that the queue does not exist.
@@ -164,6 +165,7 @@ export class Reconnector {
       const wasStable = this.#connection.replies > 0 && performance.now() - began > STABLE_MS;
       this.#reportDisconnection(url, error, wasStable);
       if (wasStable || this.#connection.replies > 1) backoff = MIN_BACKOFF_MS;
+      if (error.code === CANNOT_RESUME) backoff = Math.min(backoff, RESUME_BACKOFF_MS);
       await sleep(backoff * (0.5 + Math.random() / 2), null, { signal }).catch(() => {});
       backoff = Math.min(2 * backoff, MAX_BACKOFF_MS);
     }

@@ -56,7 +56,7 @@ export function check(condition, reason) {
 
 export function checkRetryDelay(after) {
   const isValid = after === undefined || (typeof after === "number" && after >= 0 && after <= MAX_RETRY_SECS);
-  check(isValid, `the retry delay ${after} is not a number of seconds from 0 to ${MAX_RETRY_SECS}`);
+  check(isValid, `the retry delay ${inspect(after)} is not a number of seconds from 0 to ${MAX_RETRY_SECS}`);
 }
 
 /** Throws if `unknown` has a property. It receives the options that remain after destructuring the known ones. */

@@ -32,6 +32,7 @@ test("mistakes in arguments are reported as INVALID", async (t) => {
   const queue = client.queue("js-unused");
   assert.throws(() => client.queue(""), invalid(/name/));
   assert.throws(() => new Retry("busy", { after: -1 }), invalid(/retry delay/));
+  assert.throws(() => new Retry("busy", { after: "2" }), invalid(/retry delay '2' is not a number/));
   await assert.rejects(queue.publish(undefined), invalid(/JSON/));
   await assert.rejects(queue.publish({ n: 1n }), invalid(/JSON/));
   await assert.rejects(queue.publish(new ArrayBuffer(1)), invalid(/Uint8Array/));

@@ -6,6 +6,7 @@ import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from queue import SimpleQueue
+from unittest import mock
 
 from support import WAIT_SECS, Case, ctl, long
 
@@ -106,10 +107,26 @@ class Threads(Case):
             lambda: self.queue.consume(print, concurrency=0),
             lambda: holdfast.Client("wss://localhost:1/jobs"),
             lambda: holdfast.Retry(after=-1),
+            lambda: holdfast.Retry(30),
         ]:
             with self.assertRaises(holdfast.HoldfastError) as caught:
                 call()
             self.assertEqual(caught.exception.code, holdfast.Code.INVALID)
+
+    def test_retry_takes_the_reason_first_like_reject(self):
+        retry = pickle.loads(pickle.dumps(holdfast.Retry("rate limited", after=30)))
+        self.assertEqual((retry.reason, retry.after), ("rate limited", 30))
+
+    @long
+    def test_a_refused_resume_does_not_increase_the_backoff(self):
+        self.queue.publish("a")
+        self.queue.consume(lambda message: None)
+        self.expect_counters(messages=0)
+        with mock.patch("random.SystemRandom.uniform", side_effect=max) as choose_pause:
+            ctl("session", "end", "1", "--queue", self.queue.name, "--yes")
+            self.queue.publish("b")
+            self.expect_counters(messages=0)
+        self.assertLessEqual(max(call.args[1] for call in choose_pause.call_args_list), 0.5)
 
 
 class Processes(Case):

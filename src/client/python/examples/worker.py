@@ -15,7 +15,7 @@ def send_email(message: holdfast.Message) -> None:
     if address.startswith("flaky") and message.deliveries == 1:
         raise ConnectionError("the mail server is down")  # logged, and retried with the queue's back-off
     if address.startswith("busy") and message.deliveries == 1:
-        raise holdfast.Retry(after=1)  # for example after an HTTP 429 with Retry-After
+        raise holdfast.Retry("rate limited", after=1)  # for example after an HTTP 429
     logging.info("sent an email to %s", address)
 
 

@@ -71,4 +71,5 @@ async def declare(cluster: Cluster, kind: str, name: str, settings: Mapping[str,
     cluster.declared_at[name] = time.monotonic()
     if differences := result.get("differences"):
         actual = ", ".join(f"{setting}={value}" for setting, value in differences.items())
-        logger.warning("the %s %r already exists with %s, and declaring does not change it", kind, name, actual)
+        remedy = f"To change it, run holdfastctl {kind} set."
+        logger.warning("the %s %r already exists with %s and was not changed. %s", kind, name, actual, remedy)

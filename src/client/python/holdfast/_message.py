@@ -6,7 +6,7 @@ import threading
 from base64 import b64decode
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any, Literal
 
 from ._connection import Frame
@@ -36,14 +36,15 @@ class Retry(Exception):
     the queue's max-retries. The reason appears in the message's history.
     """
 
-    def __init__(self, after: Duration | None = None, reason: str = "") -> None:
-        super().__init__(after, reason)
+    def __init__(self, reason: str = "", *, after: Duration | None = None) -> None:
+        super().__init__(reason)
+        check(
+            not isinstance(reason, int | float | timedelta),
+            'the first argument of Retry is the reason: Retry("busy", after=30)',
+        )
         self.after = None if after is None else to_whole_seconds("after", after)
         self.reason = reason
         check((self.after or 0) <= MAX_RETRY_SECS, "a retry can be delayed by at most 365 days")
-
-    def __str__(self) -> str:
-        return self.reason
 
 
 class Reject(Exception):
@@ -130,9 +131,9 @@ class Message:
         """Acknowledges the message, which deletes it."""
         self._settle(ACK)
 
-    def retry(self, after: Duration | None = None, reason: str = "") -> None:
+    def retry(self, reason: str = "", *, after: Duration | None = None) -> None:
         """Has the message redelivered. The arguments are those of Retry."""
-        self._settle(settlement_for(Retry(after, reason)))
+        self._settle(settlement_for(Retry(reason, after=after)))
 
     def reject(self, reason: str = "") -> None:
         """Dead-letters the message. A message of durability 0 is deleted instead."""

@@ -23,6 +23,7 @@ from ._threads import resolve
 CONTROL_PATH = "$control"
 MIN_BACKOFF_SECS = 0.1
 MAX_BACKOFF_SECS = 3.0
+RESUME_BACKOFF_SECS = 0.5  # a node that refuses to resume a session is working, so the pause stays short
 STABLE_SECS = 5  # a connection that lasted this long resets the backoff
 WARN_AFTER_SECS = 5  # failed connection attempts are logged as a warning when they have lasted this long
 WARNING_INTERVAL_SECS = 60
@@ -128,6 +129,8 @@ class Reconnector:
                 self._report_disconnection(connection, error)
             if connection.successes > 1 or self._loop.time() - began > STABLE_SECS:
                 backoff = MIN_BACKOFF_SECS
+            if error.code == CANNOT_RESUME:
+                backoff = min(backoff, RESUME_BACKOFF_SECS)
             await asyncio.wait([self._stopped], timeout=random.SystemRandom().uniform(backoff / 2, backoff))
             backoff = min(2 * backoff, MAX_BACKOFF_SECS)
             self._attempt += 1
