@@ -31,13 +31,13 @@ const EVENTS = {
 const EVENT_REASONS = {
   "ack-timeout": "The acknowledgement timeout expired",
   blocked: "An earlier message with the same key failed",
+  "consumer-lost": "The consumer disconnected and did not resume its session",
   lease: "Through SQS or SMQ",
   "lease-over": "The visibility timeout expired",
   "link-end": "The consumer's AMQP link ended",
   released: "The consumer requested a retry",
   "session-end": "The consumer's session ended",
   "session-ended-by-operator": "An operator ended the session",
-  timeout: "The consumer disconnected and did not resume its session",
 };
 
 const DURABILITIES = [

@@ -26,7 +26,7 @@ static const struct {
     [0] = {"", ""},
     [MSG_HISTORY_DELIVERED] = {"delivered", ""},
     [MSG_HISTORY_ENDED] = {"returned", "session-end"},
-    [MSG_HISTORY_EXPIRED] = {"returned", "timeout"},
+    [MSG_HISTORY_EXPIRED] = {"returned", "consumer-lost"},
     [MSG_HISTORY_CLOSED] = {"returned", "session-ended-by-operator"},
     [MSG_HISTORY_RELEASED] = {"returned", "released"},
     [MSG_HISTORY_NACKED] = {"dead", "nack"},

@@ -64,7 +64,7 @@ struct msg_history {
  * "redriven". */
 const char *msg_history_name(uint8_t kind);
 
-/* Returns the static reason of an event kind, such as "timeout", or "" if it has
+/* Returns the static reason of an event kind, such as "lease-over", or "" if it has
  * none. */
 const char *msg_history_reason(uint8_t kind);
 /* Returns true if `kind` is an event kind whose name is "returned". */

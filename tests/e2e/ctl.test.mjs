@@ -799,7 +799,7 @@ test("the password prompt does not echo", { skip: !canScript }, async () => {
 test("tables are truncated to the terminal's width, but not when redirected", { skip: !canScript }, async () => {
   const long = "a-queue-whose-name-is-long-enough-to-be-cut-somewhere";
   assert.equal(ctl(["queue", "create", long, ...node()]).status, 0);
-  assert.ok(ctl(["queue", "list", ...node()]).stdout.includes(long));
+  assert.match(ctl(["queue", "list", ...node()]).stdout, new RegExp(`^${long} .* -$`, "m"));
   const r = await onTerminal(["queue", "list", ...node()], 125, []);
   assert.equal(r.status, 0);
   const lines = r.out.trimEnd().split(/\r?\n/);

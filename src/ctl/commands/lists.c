@@ -14,7 +14,8 @@ enum cell {
     CELL_NUMBER,   /* Shown as "-" if it is missing. */
     CELL_OPTIONAL, /* A text that is shown as "-" if it is missing. */
     CELL_DURATION, /* Milliseconds, or "-" if missing. */
-    CELL_YES,      /* A boolean. */
+    CELL_YES,      /* A boolean that is normally true, so "NO" is capitalized. */
+    CELL_FLAG,     /* A boolean that is shown as "yes" or "-". */
     CELL_TIME,     /* Milliseconds since 1970, or "-" if missing. */
 };
 
@@ -45,7 +46,7 @@ static const struct list QUEUES = {{"queue", "list"},
                                     {"resident", "resident_bytes", CELL_NUMBER},
                                     {"disk", "disk_bytes", CELL_NUMBER},
                                     {"kind", "kind", CELL_TEXT},
-                                    {"paused", "paused", CELL_YES}},
+                                    {"paused", "paused", CELL_FLAG}},
                                    11};
 static const struct list MEMBERS = {{"cluster", "members"},
                                     "members",
@@ -156,6 +157,9 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
         break;
     case CELL_YES:
         grid_put_text(g, reply_bool(row, c->key) ? "yes" : "NO");
+        break;
+    case CELL_FLAG:
+        grid_put_text(g, reply_bool(row, c->key) ? "yes" : "-");
         break;
     case CELL_TIME:
         terminal_time(number / 1000, time);
