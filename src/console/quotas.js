@@ -3,7 +3,7 @@ import { runCommand } from "./api.js";
 import { h } from "./dom.js";
 import { capitalize, count, number, size } from "./format.js";
 import { field, form } from "./parts.js";
-import { openDialog, showToast } from "./screen.js";
+import { closeDialog, openDialog, showToast } from "./screen.js";
 
 /** Returns the cell that summarizes a key's usage and quotas in the list of keys. */
 export const usageCell = ({ queues, stored_bytes: stored, limits = "", exceeded }) => [
@@ -20,7 +20,7 @@ function quotaField([name, { limit, explicit, usage, rejected, help }]) {
   return field(
     name,
     { name, value: explicit ? String(limit) : "", placeholder: String(explicit ? "auto" : limit) },
-    `${capitalize(help)}: ${used}.${rejected > 0 ? ` Rejected ${count(rejected, "time")}.` : ""}`,
+    `${capitalize(help)}. Usage: ${used}.${rejected > 0 ? ` Rejected ${count(rejected, "time")}.` : ""}`,
   );
 }
 
@@ -29,6 +29,7 @@ export async function openQuotaDialog(name) {
   async function save(values) {
     const settings = Object.fromEntries(Object.keys(quotas).map((quota) => [quota, values[quota]?.trim() || "auto"]));
     await runCommand("key/set", { name, settings });
+    closeDialog();
     showToast(`Changed the quotas of ${name}.`);
   }
   openDialog({
@@ -39,7 +40,8 @@ export async function openQuotaDialog(name) {
         save,
         h(
           "p",
-          "Enter a number or unlimited. An empty field means auto, which allows nine tenths of what other keys have left. ",
+          "Enter a number or unlimited, or leave a field empty for its default. ",
+          "The default auto allows nine tenths of what other keys have left. ",
           `The connections and rejections are those of node ${node} only.`,
         ),
         Object.entries(quotas).map(quotaField),
