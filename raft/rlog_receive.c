@@ -166,6 +166,11 @@ receive_append(struct rlog *r, uint64_t peer, struct blob *frame)
     }
     if (is_below_log(r, peer, &ae))
         return ST_OK;
+    /* The leader may still count entries that this node has lost. It ignores rejections
+     * below those entries, but not this report (rule LOST_TAIL in
+     * docs/internals/raft.md). */
+    if (ae.term >= term && ae.prev_log_index > r->log.last)
+        rlog_send_position(r, peer, true);
     /* Split the message so that each configuration change is the first entry of its
      * part. The Raft library records a change under the index of the first new entry in
      * the message (rule G3 in docs/internals/raft.md). */

@@ -377,6 +377,21 @@ START_TEST(the_match_index_of_a_recovering_peer_is_reset_once_per_link)
 }
 END_TEST
 
+/* The leader has missed the report that this node sent when it lost its last entries. */
+START_TEST(a_follower_reports_its_last_index_when_the_leader_skips_entries)
+{
+    struct lone l;
+    lone_start(&l);
+    lone_follow(&l, 2, 5);
+    unsigned before = l.sent_count[RLOG_FRAME_POSITION];
+    lone_append(&l, 2, 2, 5, 2, 1, 0, 0);
+    ck_assert_uint_eq(l.sent_count[RLOG_FRAME_POSITION], before);
+    lone_append(&l, 2, 2, 9, 2, 1, 0, 0);
+    ck_assert_uint_eq(l.sent_count[RLOG_FRAME_POSITION], before + 1);
+    lone_end(&l);
+}
+END_TEST
+
 START_TEST(restarts_and_link_failures_cause_no_election)
 {
     struct rig *rig = rig_new(3);
@@ -422,6 +437,7 @@ suite_rejoin(void)
     tcase_add_test(t, a_running_install_is_not_cancelled_when_the_log_is_closed);
     tcase_add_test(t, the_leader_resets_the_match_index_of_a_peer_that_lost_entries);
     tcase_add_test(t, the_match_index_of_a_recovering_peer_is_reset_once_per_link);
+    tcase_add_test(t, a_follower_reports_its_last_index_when_the_leader_skips_entries);
     tcase_add_test(t, restarts_and_link_failures_cause_no_election);
     suite_add_tcase(s, t);
     return s;
