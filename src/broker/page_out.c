@@ -246,9 +246,12 @@ selected_count(const struct selection *selection)
 }
 
 /* Moves the ids of the selection's next messages to `ids`, until they fill one record.
- * Returns the size of those messages. */
+ * Returns the size of those messages. Sets *ret_needs_sync if one has durability 2. */
 static uint64_t
-take_ids(struct broker *b, struct selection *selection, struct bytes *ids)
+take_ids(struct broker *b,
+         struct selection *selection,
+         struct bytes *ids,
+         bool *ret_needs_sync)
 {
     uint64_t max_bytes = min_u64(RECORD_BYTES, b->pager.limits.segment_bytes);
     uint64_t file_bytes = 0;
@@ -263,6 +266,7 @@ take_ids(struct broker *b, struct selection *selection, struct bytes *ids)
         if (file_bytes > max_bytes && ids->size > 0)
             break;
         memory_bytes += message_cost_bytes(m);
+        *ret_needs_sync = *ret_needs_sync || m->fields.durability == 2;
         delay_message_leaves(selection->lq, m);
         bytes_put(ids, m->id.b, UUID_SIZE);
     }
@@ -278,7 +282,8 @@ add_record(struct broker *b,
 {
     struct leader_queue *lq = selection->lq;
     struct bytes ids = {0};
-    uint64_t memory_bytes = take_ids(b, selection, &ids);
+    bool needs_sync = false;
+    uint64_t memory_bytes = take_ids(b, selection, &ids, &needs_sync);
     struct record record;
     record.type = RECORD_PAGE_OUT;
     record.queue = lq->queue->number;
@@ -288,7 +293,7 @@ add_record(struct broker *b,
         .stream = selection->stream,
         .ids = slice_of(ids.data, ids.size),
     };
-    batch_begin(b, false);
+    batch_begin(b, needs_sync); /* Invariant P5. */
     scan_windows_before_page_out(b, lq->queue, &record.page_out);
     struct backlog_segment *now =
         backlog_page_out(b->state, lq->queue, &record.page_out);

@@ -35,7 +35,9 @@
  *      message that contradicts the manifest, even after the cluster has lost committed
  *      entries in a power failure.
  *   P5 A node never gives up its copy of a message. It finishes a snapshot only when all
- *      earlier appends are synced, and it never evicts a segment.
+ *      earlier appends are synced, and it never evicts a segment. A record that pages
+ *      out a message of durability 2 is synced, so a majority has a durable copy before
+ *      any snapshot omits the message.
  *   P6 A file is deleted only after the record that emptied or dropped its segment is
  *      committed. That record is synced.
  *

@@ -17,6 +17,7 @@
  *                   fetched the segment.
  *   keeps-copy      A node never gives up its copy (invariant P5).
  *   synced-removal  An entry that empties or drops a segment is synced (invariant P6).
+ *   synced-append   An entry that pages out a message of durability 2 is synced.
  *   same-bytes      A PAGE_IN record contains the bytes that were paged out. */
 #include "checker.h"
 #include "replica/storage.h"
@@ -50,14 +51,19 @@ is_in_segment(const struct sim *s, const struct model_message *m)
 static void
 record_page_out(struct sim *s,
                 const struct record_page_out *page,
-                struct log_position at)
+                struct log_position at,
+                bool is_sync)
 {
     struct model_segment *g = segment_model_find(s, page->segment);
     g->committed_bytes = page->offset + page->size_bytes;
-    for (uint32_t i = 0; i < g->count; i++)
-        if (g->messages[i].offset >= page->offset &&
-            g->messages[i].offset < g->committed_bytes)
-            g->messages[i].out = at;
+    for (struct model_message *m = g->messages; m < g->messages + g->count; m++) {
+        if (m->offset < page->offset || m->offset >= g->committed_bytes)
+            continue;
+        m->out = at;
+        if (m->message.fields.durability == 2 && !is_sync)
+            sim_violation(s, "synced-append: entry %" PRIu64 " is not synced",
+                          at.index);
+    }
     if (!list_is_linked(&g->in_needed))
         list_push_back(&s->segments->needed, &g->in_needed);
     s->counts.paged_out += page->ids.size / UUID_SIZE;
@@ -100,10 +106,13 @@ record_drop(struct sim *s, struct model_segment *g, struct log_position at)
 
 /* Returns true if the record removes a segment. */
 static bool
-record_change(struct sim *s, const struct record *record, struct log_position at)
+record_change(struct sim *s,
+              const struct record *record,
+              struct log_position at,
+              bool is_sync)
 {
     if (record->type == RECORD_PAGE_OUT)
-        record_page_out(s, &record->page_out, at);
+        record_page_out(s, &record->page_out, at, is_sync);
     if (record->type == RECORD_PAGE_IN)
         return record_page_in(s, &record->page_in, at);
     if (record->type == RECORD_SEGMENT_DROP)
@@ -127,7 +136,7 @@ segments_committed(struct sim *s, const struct rlog_entry *entry)
         entry_open(&reader, rlog_payload(entry)) != ST_OK)
         return;
     while (entry_next(&reader, &record) == ST_OK)
-        if (record_change(s, &record, at) && !entry->is_sync)
+        if (record_change(s, &record, at, entry->is_sync) && !entry->is_sync)
             sim_violation(s,
                           "synced-removal: entry %" PRIu64
                           " removes a segment but needs no fsync",
@@ -264,6 +273,15 @@ update_node(struct sim *s,
     }
 }
 
+/* Returns true if m has durability 1 and the node has written its PAGE_OUT entry. That
+ * durability does not promise an fsync. */
+static bool
+has_written_copy(const struct model_message *m, const struct sim_node *n)
+{
+    const struct rlog_entry *e = sim_disk_entry(n->disk, m->out.index);
+    return m->message.fields.durability == 1 && e != NULL && e->term == m->out.term;
+}
+
 static void
 check_majority(struct sim *s, const struct model_segment *g, uint32_t number)
 {
@@ -274,7 +292,7 @@ check_majority(struct sim *s, const struct model_segment *g, uint32_t number)
         const struct sim_node *n = &s->nodes[i];
         members += n->is_member;
         copies += n->is_member && (((m->holders | g->excused) & bit_of(n)) != 0 ||
-                                   has_taken_out(s, m, n));
+                                   has_taken_out(s, m, n) || has_written_copy(m, n));
     }
     /* The node that is being added or removed may not be a voter. */
     if (!sim_operator_is_idle(s))
