@@ -6,27 +6,39 @@
 #include "broker/quota.h"
 #include "queue/subscription.h"
 
+#include <string.h>
+
+/* Fails a command whose credential is invalid or cannot be verified on this node. */
+static void
+refuse(struct command *command, unsigned code, const char *reason)
+{
+    if (command->node->keyring.keys->is_suspended)
+        command_fail(command, EXIT_NO_LEADER, ACCESS_SUSPENDED_REFUSAL);
+    else
+        command_refuse(command, code, "%s", reason);
+}
+
 /* Authenticates the access key against this node's current keys, because the node that
  * received the request may be behind. */
 static bool
 log_in(struct command *command)
 {
-    struct access_keys *keys = keyring_get(&command->node->keyring);
+    const struct access_login *given = &command->login->given;
     const struct access_key *key =
-        access_log_in(keys, &command->login->given, node_wall_ms());
-    bool is_valid = key != NULL;
-    if (is_valid)
-        command->login->key = *key;
-    access_keys_put(keys);
-    if (!is_valid)
-        command_refuse(command, FAILURE_LOGIN, ACCESS_LOGIN_REFUSAL);
-    return is_valid;
+        access_log_in(command->node->keyring.keys, given, node_wall_ms());
+    if (key == NULL) {
+        refuse(command, FAILURE_LOGIN, ACCESS_LOGIN_REFUSAL);
+        return false;
+    }
+    command->login->key = *key;
+    command->grant.credential = access_login_credential(key, given);
+    return true;
 }
 
 bool
 caller_admit(struct command *command, const struct command_permission *needed)
 {
-    if (command->login != NULL && !log_in(command))
+    if (command->login != NULL ? !log_in(command) : !caller_recheck(command))
         return false;
     switch (needed->scope) {
     case PERMISSION_CLUSTER_ADMIN:
@@ -44,14 +56,9 @@ caller_admit(struct command *command, const struct command_permission *needed)
 bool
 caller_has(const struct command *command, uint8_t permissions, const char *name)
 {
-    struct access_verdict verdict;
-    if (command->caller == NULL)
-        return true;
-    if (!access_check(command->caller, slice_from_text(name), permissions, &verdict))
-        return false;
-    const struct state *s = replica_state(command->node->replica);
-    return (!verdict.denies_queue && !verdict.denies_dlq) ||
-           !access_denies(s, state_queue_by_name(s, slice_from_text(name)), &verdict);
+    return command->caller == NULL ||
+           access_allows(replica_state(command->node->replica), command->caller, name,
+                         permissions);
 }
 
 struct tenant *
@@ -75,16 +82,63 @@ caller_may_see(const struct command *command, const struct queue *q)
             caller_has(command, ACCESS_TO_SEE, q->subscription->topic->name));
 }
 
+/* Adds a check to the grant, unless it is there already because the command is retried. */
+static void
+record_check(struct grant *grant, uint8_t permissions, const char *name)
+{
+    for (size_t at = 0; at < grant->checks.size;) {
+        const char *check = (const char *)grant->checks.data + at;
+        if ((uint8_t)check[0] == permissions && strcmp(check + 1, name) == 0)
+            return;
+        at += strlen(check + 1) + 2;
+    }
+    bytes_put_u8(&grant->checks, permissions);
+    bytes_put(&grant->checks, name, strlen(name) + 1);
+}
+
 bool
 caller_require(struct command *command, uint8_t permissions, const char *name)
 {
-    if (caller_has(command, permissions, name))
+    if (caller_has(command, permissions, name)) {
+        record_check(&command->grant, permissions, name);
         return true;
+    }
     const char *min = (permissions & ACCESS_PUBLISH) != 0   ? "publish"
                       : (permissions & ACCESS_INSPECT) != 0 ? "inspect"
                       : (permissions & ACCESS_MANAGE) != 0  ? "manage"
                                                             : "admin";
     command_refuse(command, FAILURE_DENIED,
                    "this command requires the %s permission on '%s'", min, name);
+    return false;
+}
+
+bool
+grant_is_valid(const struct node *n, const struct grant *grant)
+{
+    if (credential_pack(grant->credential) == 0)
+        return true;
+    const struct state *s = replica_state(n->replica);
+    if (grant->credential.key == KEY_NONE) {
+        const struct queue *q = state_queue(s, grant->queue);
+        return q != NULL && login_accepts(&q->logins[ROLE_ADMIN], grant->credential);
+    }
+    const struct access_key *key = access_key_of(n->keyring.keys, grant->credential);
+    for (size_t at = 0; key != NULL && at < grant->checks.size;) {
+        const char *check = (const char *)grant->checks.data + at;
+        if (!access_allows(s, key, check + 1, (uint8_t)check[0]))
+            return false;
+        at += strlen(check + 1) + 2;
+    }
+    return key != NULL;
+}
+
+bool
+caller_recheck(struct command *command)
+{
+    if (grant_is_valid(command->node, &command->grant))
+        return true;
+    refuse(command, FAILURE_DENIED,
+           "the command was stopped, because its credential was revoked or has lost a "
+           "permission that the command requires");
     return false;
 }

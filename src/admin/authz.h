@@ -3,8 +3,7 @@
  *
  * A caller is represented as an access key, regardless of the transport. Permissions
  * apply to names and are checked before a name is looked up, so an error does not
- * reveal to an unauthorized caller whether the name exists. Only for use in
- * src/admin/commands. */
+ * reveal to an unauthorized caller whether the name exists. Core thread only. */
 #ifndef HF_ADMIN_AUTHZ_H
 #define HF_ADMIN_AUTHZ_H
 
@@ -27,7 +26,7 @@ bool caller_has(const struct command *command, uint8_t permissions, const char *
 /* Returns true if the caller may see q. Permission to see a topic includes its
  * subscriptions. */
 bool caller_may_see(const struct command *command, const struct queue *q);
-/* Checks permissions like caller_has(). If the check fails, replies with
+/* Checks permissions like caller_has(), and records the check in command->grant. If the check fails, replies with
  * FAILURE_DENIED, frees the command and returns false. */
 bool
 caller_require(struct command *command, uint8_t permissions, const char *name) MUST_USE;
@@ -35,5 +34,13 @@ caller_require(struct command *command, uint8_t permissions, const char *name) M
 /* Returns the tenant that is charged for the command (queue/tenant.h), without adding a reference.
  * Returns NULL for the operator, or if the caller's access key or queue no longer exists. */
 struct tenant *command_tenant(const struct command *command);
+
+/* Returns true if the grant's credential is still valid on this node and still passes
+ * every check that caller_require() has recorded in the grant. */
+bool grant_is_valid(const struct node *n, const struct grant *grant);
+/* Checks that the caller of a command that has waited may still run it. Call it before each
+ * further step that has an effect or is expensive. On failure, sends an error reply, frees
+ * the command and returns false. */
+bool caller_recheck(struct command *command) MUST_USE;
 
 #endif

@@ -42,6 +42,7 @@ command_free(struct command *command)
         mem_free(command->argv[i]);
     bytes_fini(&command->json);
     bytes_fini(&command->text);
+    bytes_fini(&command->grant.checks);
     control_stream_free(command->stream);
     mem_free(command->job);
     mem_free_secret(command->login);

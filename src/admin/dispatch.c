@@ -3,6 +3,7 @@
  * another node. */
 #include "admin/dispatch.h"
 
+#include "admin/authz.h"
 #include "admin/command.h"
 #include "admin/registry.h"
 #include "base/limits.h"
@@ -270,7 +271,8 @@ on_batch_committed(struct command *command)
         return;
     }
     list_remove(&command->link);
-    act(command, command->then_cb);
+    if (caller_recheck(command))
+        act(command, command->then_cb);
 }
 
 void
@@ -330,7 +332,7 @@ tick_scanning(struct dispatcher *e, uint64_t now_ms)
         } else if (replica_is_transferring(replica)) {
             list_push_back(&e->scanning, &command->link);
             (void)is_late(command, now_ms);
-        } else {
+        } else if (caller_recheck(command)) {
             command->then_cb = NULL;
             act(command, retry_cb);
         }

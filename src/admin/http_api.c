@@ -105,6 +105,7 @@ refuse(struct http_exchange *x)
     (void)fail(x, status,
                status == 503
                    ? "this node is stopping or low on memory: try another node"
+               : status == 403 ? "the access key was revoked or has lost a permission"
                : status == 413 ? "the request is larger than 1 MiB"
                : status == 408 ? "timed out waiting for the complete request"
                                : "the HTTP request is malformed or unsupported");
@@ -172,8 +173,11 @@ read_login(const struct http_request *r, struct access_login *ret_login)
 static struct admin_request *
 admit(struct http_exchange *x, struct admin_request *q)
 {
-    if (access_log_in(x->keys, &q->login, x->now_ms) != NULL)
+    const struct access_key *key = access_log_in(x->keys, &q->login, x->now_ms);
+    if (key != NULL) {
+        x->credential = access_login_credential(key, &q->login);
         return q;
+    }
     if (q->has_begun) {
         x->closes = true;
     } else if (q->text.size <= LIMIT_HTTP_SMALL_BYTES &&
@@ -181,6 +185,8 @@ admit(struct http_exchange *x, struct admin_request *q)
         x->is_delayed = true;
         x->delay_ms = LOGIN_RETRY_MS;
         return q;
+    } else if (x->keys->is_suspended) {
+        (void)fail(x, 503, ACCESS_SUSPENDED_REFUSAL);
     } else if (x->keys->may_be_old) {
         (void)fail(x, 503,
                    "this node does not know the access key, and its keys may be out of "

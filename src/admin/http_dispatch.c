@@ -11,6 +11,7 @@
  * disconnecting does not allow a client to start more work. */
 #include "admin/http_dispatch.h"
 
+#include "admin/authz.h"
 #include "admin/command.h"
 #include "admin/dispatch.h"
 #include "admin/json_request.h"
@@ -49,6 +50,9 @@ struct http_job {
     size_t sent_bytes; /* The number of bytes of `out` that have been sent. */
     /* The stream whose data is sent after `out`, or NULL. */
     struct control_stream *stream;
+    struct grant grant;      /* The grant of the command that produced `stream`. */
+    struct command *command; /* Valid in JOB_RUNNING. */
+    bool is_revoked;         /* True once enforce() has closed the connection. */
 };
 
 static void
@@ -59,6 +63,7 @@ job_free(struct http_job *job)
         rpc_free(&job->admin_request->rpc);
     control_stream_free(job->stream);
     bytes_fini(&job->out);
+    bytes_fini(&job->grant.checks);
     mem_free(job);
 }
 
@@ -132,10 +137,28 @@ chunk_cb(void *ctx, enum status st, struct bytes *chunk)
     send_next(job);
 }
 
+/* Closes the connection of a long command or a download if `grant` is no longer valid. The
+ * job then ends as it does after any disconnect. Returns false if the job is revoked. */
+static bool
+enforce(struct http_job *job, const struct grant *grant)
+{
+    struct node *n = job->http_dispatcher->node;
+    if (job->is_revoked || job->conn == 0 || n->net == NULL || grant_is_valid(n, grant))
+        return !job->is_revoked;
+    struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
+    *rpc = (struct rpc_msg){.conn = job->conn, .kind = RPC_CLOSE, .is_revoked = true};
+    net_send(n->net, rpc);
+    net_flush(n->net);
+    job->is_revoked = true;
+    return false;
+}
+
 static bool
 progress_cb(void *ctx, struct slice json)
 {
     struct http_job *job = ctx;
+    if (!enforce(job, &job->command->grant))
+        return false;
     if (job->conn != 0 && job->form == ADMIN_REQUEST_LINE && job->out.size == 0) {
         command_write_progress(json, &job->out);
         send_next(job);
@@ -179,7 +202,9 @@ done_cb(void *ctx, struct command *command)
     if (job->form == ADMIN_REQUEST_LINE) {
         command_write_reply(command, &job->out);
         job->stream = command->stream;
+        job->grant = command->grant;
         command->stream = NULL;
+        command->grant.checks = (struct bytes){0};
     } else if (job->form == ADMIN_REQUEST_CONTROL) {
         command_find_failure(command);
         job->admin_request->code = (uint16_t)json_request_code(command);
@@ -275,6 +300,7 @@ run(struct http_job *job)
     struct slice text = slice_of(q->text.data, q->text.size);
     struct command *command = command_new(n, done_cb, job);
     job->state = JOB_RUNNING;
+    job->command = command;
     command->progress_cb = progress_cb;
     command_set_login(command, &q->login);
     if (job->form == ADMIN_REQUEST_LINE)
@@ -374,6 +400,11 @@ http_dispatcher_tick(struct http_dispatcher *d)
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
         handle_rpc(d, rpc);
+    }
+    LIST_FOREACH (node, &d->jobs) {
+        struct http_job *download = CONTAINER_OF(node, struct http_job, link);
+        if (download->stream != NULL)
+            (void)enforce(download, &download->grant);
     }
     /* Control connections have their own limit on running jobs. During an outage, their commands
      * all wait for a leader, and an operator must still be able to diagnose the node. */

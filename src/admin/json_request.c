@@ -285,6 +285,8 @@ json_request_intercept(struct node *n,
     command->caller = r->admin->remote.caller;
     command->actor = r->admin->remote.actor;
     command->own_queue = r->admin->remote.queue;
+    command->grant.credential = r->admin->remote.credential;
+    command->grant.queue = r->admin->remote.queue_number;
     if (json_request_read(command, blob_slice(r->admin->remote.request)))
         dispatcher_run(control_dispatcher(n->control), command);
     return true;

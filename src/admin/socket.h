@@ -39,6 +39,16 @@ struct command_login {
     struct access_key key; /* Has no permissions until caller_admit() succeeds. */
 };
 
+/* The credential and permissions on which a command was allowed. A command that waits, and
+ * a download that follows its reply, end when these no longer hold (authz.h). */
+struct grant {
+    struct credential credential;
+    uint32_t queue; /* For a queue password, the number of its queue. */
+    /* For each permission check that the caller has passed, the mask of permissions
+     * followed by the NUL-terminated name. */
+    struct bytes checks;
+};
+
 /* An admin command in progress. Its handler writes a JSON object to json and the
  * human-readable reply to text, sets exit, and calls command_done() once. */
 struct command {
@@ -58,6 +68,7 @@ struct command {
      * borrowed until the command completes. */
     const struct access_key *caller;
     const char *own_queue;
+    struct grant grant;
     /* Owned, or NULL. If it is set, caller points into it. */
     struct command_login *login;
     /* A mask of permissions. Unless it is 0, command_find() requires the caller to have

@@ -23,6 +23,7 @@ access_fill_key(struct access_key *key, const struct record_access *fields)
             memcpy(key->secret[i], fields->secrets[i].data, fields->secrets[i].size);
     }
     key->until_ms = fields->until_ms;
+    key->generation = fields->generation;
     key->number = fields->number;
     key->quotas = fields->quotas;
     if (access_rules_parse(fields->rules, key, &error) != ST_OK)
@@ -30,13 +31,19 @@ access_fill_key(struct access_key *key, const struct record_access *fields)
 }
 
 struct access_keys *
-access_keys_of(const struct state *s)
+access_keys_of(const struct state *s, uint64_t now_ms)
 {
     struct access_keys *set = access_keys_new((uint32_t)s->access.count);
     struct access_key *key = set->keys;
-    for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))
-        access_fill_key(key++,
-                        &CONTAINER_OF(n, struct stored_access, in_access)->fields);
+    for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
+        struct record_access fields =
+            CONTAINER_OF(n, struct stored_access, in_access)->fields;
+        if (fields.until_ms <= now_ms)
+            fields.secrets[1].size = 0;
+        else if (fields.until_ms < set->expires_ms)
+            set->expires_ms = fields.until_ms;
+        access_fill_key(key++, &fields);
+    }
     access_keys_sort(set);
     return set;
 }
@@ -48,6 +55,19 @@ access_denies(const struct state *s,
 {
     bool is_dlq = q != NULL && subscription_of_dlq(s, q) != NULL;
     return is_dlq ? verdict->denies_dlq : verdict->denies_queue;
+}
+
+bool
+access_allows(const struct state *s,
+              const struct access_key *key,
+              const char *name,
+              uint8_t needed)
+{
+    struct access_verdict verdict;
+    if (!access_check(key, slice_from_text(name), needed, &verdict))
+        return false;
+    return (!verdict.denies_queue && !verdict.denies_dlq) ||
+           !access_denies(s, state_queue_by_name(s, slice_from_text(name)), &verdict);
 }
 
 static bool
@@ -92,16 +112,15 @@ broker_set_access(struct broker *b,
     record.type = RECORD_ACCESS_SET;
     record.queue = 0;
     record.access = *access;
+    const struct stored_access *old = access_find(b->state, access->id);
+    record.access.generation = (old != NULL ? old->fields.generation : 0) +
+                               !access_keeps_secret(b->state, access);
     record.access.quotas.is_exempt =
         (access_permissions(&key, slice_from_text("*")) & ACCESS_ADMIN) != 0;
     if (!record_decodes(&record))
         return ST_CORRUPT;
-    /* Copy the id, because it may be borrowed from the key that the record replaces. */
-    char id[LIMIT_ACCESS_ID_BYTES];
-    struct slice id_copy =
-        slice_of(memcpy(id, access->id.data, access->id.size), access->id.size);
     *ret_batch = operate_apply(b, &record);
-    authz_key_changed(b, id_copy);
+    authz_keys_changed(b);
     return ST_OK;
 }
 
@@ -117,6 +136,6 @@ broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch)
     record.queue = 0;
     record.access.id = id;
     *ret_batch = operate_apply(b, &record);
-    authz_key_changed(b, id);
+    authz_keys_changed(b);
     return ST_OK;
 }

@@ -12,16 +12,17 @@ struct broker;
  * state stores an access key. If the permission rules cannot be parsed, the key gets no
  * permissions. */
 void access_fill_key(struct access_key *key, const struct record_access *fields);
-/* Returns a new set with all access keys of the state. The caller owns one reference.
- * Works on any node. */
-struct access_keys *access_keys_of(const struct state *s)
+/* Returns a new set with all access keys of the state, without the previous secrets that have
+ * expired at now_ms. The caller owns one reference. Works on any node. */
+struct access_keys *access_keys_of(const struct state *s, uint64_t now_ms)
     __attribute__((returns_nonnull));
 
 /* Returns true if `access` replaces an existing key without changing its secret. That secret may
  * be empty, if the key was restored from a backup without secrets. */
 bool access_keeps_secret(const struct state *s, const struct record_access *access);
 
-/* Creates an access key, or replaces the fields of the key with the same id. Stores in
+/* Creates an access key, or replaces the fields of the key with the same id, and ends
+ * the activity that the key no longer permits. Ignores access->generation. Stores in
  * *ret_batch the number of the batch that contains the change. The change is committed
  * when broker_committed_batch() reaches that number.
  *
@@ -31,7 +32,7 @@ bool access_keeps_secret(const struct state *s, const struct record_access *acce
 enum status broker_set_access(struct broker *b,
                               const struct record_access *access,
                               uint64_t *ret_batch) MUST_USE;
-/* Deletes an access key. The change is committed when broker_committed_batch() reaches
+/* Deletes an access key and ends its activity. The change is committed when broker_committed_batch() reaches
  * *ret_batch. Returns ST_NOTLEADER, or ST_NOTFOUND if no key has that id. */
 enum status
 broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch) MUST_USE;
@@ -42,5 +43,10 @@ broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch) MUS
 bool access_denies(const struct state *s,
                    const struct queue *q,
                    const struct access_verdict *verdict);
+/* Returns true if the key has any of the permissions in `needed` on the name. */
+bool access_allows(const struct state *s,
+                   const struct access_key *key,
+                   const char *name,
+                   uint8_t needed);
 
 #endif

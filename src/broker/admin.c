@@ -284,8 +284,6 @@ void
 admin_push(struct broker *b, struct client *c)
 {
     assert(c->push_ms > 0);
-    if (!authz_allow(b, c, ADMIN_GETLIVESTATS))
-        return; /* The client's access key is no longer valid. */
     struct push *push = mem_calloc(1, sizeof *push);
     push->rpc.conn = c->id;
     push->rpc.kind = RPC_PUSH;
@@ -336,7 +334,9 @@ pass_to_node(struct broker *b, struct client *c, struct request *r)
     }
     remote->caller = mem_alloc(sizeof *remote->caller);
     authz_permissions_of(b, c, remote->caller);
+    remote->credential = client_credential(c);
     remote->actor = b->actor;
+    remote->queue_number = c->lq->queue->number;
     memcpy(remote->queue, c->lq->queue->name, sizeof remote->queue);
     reply_ok(b, c, r, REPLY_STATUS, batch_barrier(b));
 }

@@ -2,6 +2,7 @@
 #include "broker/api.h"
 
 #include "broker/access.h"
+#include "broker/authz.h"
 #include "broker/dispatch.h"
 #include "broker/expiry.h"
 #include "broker/internal.h"
@@ -49,17 +50,28 @@ may_browse(const struct broker *b,
            q != NULL && subscription_of_dlq(b->state, q) != NULL;
 }
 
+unsigned
+api_authorize(struct broker *b, const struct queue *q, struct api_request *request)
+{
+    if (!authz_allow_api(b, request))
+        return FAILURE_DENIED;
+    if (!access_denies(b->state, q, &request->verdict))
+        return 0;
+    if (!may_browse(b, q, request))
+        return FAILURE_DLQ_PERMISSION;
+    request->flags |= API_BROWSES;
+    return 0;
+}
+
 void
 api_handle(struct broker *b, struct api_request *request)
 {
     const struct queue *q =
         state_queue_by_name(b->state, slice_of(request->queue, request->queue_size));
-    if (access_denies(b->state, q, &request->verdict)) {
-        if (!may_browse(b, q, request)) {
-            api_refuse(b, request, FAILURE_DLQ_PERMISSION);
-            return;
-        }
-        request->flags |= API_BROWSES;
+    unsigned code = api_authorize(b, q, request);
+    if (code != 0) {
+        api_refuse(b, request, code);
+        return;
     }
     if (request->operation >= API_QUEUE_CREATE &&
         request->operation <= API_QUEUE_SOURCES) {

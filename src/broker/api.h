@@ -15,10 +15,16 @@
 struct broker;
 struct leader_queue;
 struct poll;
+struct queue;
 
 /* Checks permissions and passes the request to the handler of its operation. Takes
  * ownership of request. */
 void api_handle(struct broker *b, struct api_request *request);
+/* Checks that the request's credential permits it on q, which is NULL if the queue does not
+ * exist. Returns 0 or an error code. Sets API_BROWSES if a receive may only inspect. */
+unsigned api_authorize(struct broker *b,
+                       const struct queue *q,
+                       struct api_request *request) MUST_USE;
 /* Requeues leased messages whose RECEIVE reply never reached the client. `request` has
  * the flag API_UNDELIVERED and lists their receipt handles. The messages return to
  * their old positions, and the deliveries are not counted. Leases that have already
@@ -79,6 +85,8 @@ void polls_forget_origin(struct broker *b, struct leader_queue *lq, uint16_t ori
 void polls_pause_origin(struct leader_queue *lq, uint16_t origin, bool is_paused);
 /* Rejects all long polls of a queue with an error code, before the queue is deleted. */
 void polls_refuse(struct broker *b, struct leader_queue *lq, unsigned code);
+/* Rejects the queue's long polls that their credentials no longer permit. */
+void polls_enforce(struct broker *b, struct leader_queue *lq);
 /* Frees all long polls of a queue without replying. Call it when this node stops
  * leading. */
 void polls_drop(struct broker *b, struct leader_queue *lq);
@@ -90,6 +98,9 @@ void purge_step(struct broker *b, struct leader_queue *lq);
 /* Ends the queue's purge, if one is running, and rejects its request with an error
  * code. */
 void purge_refuse(struct broker *b, struct leader_queue *lq, unsigned code);
+
+/* Ends the queue's purge and rejects its request if its credential no longer permits it. */
+void purge_enforce(struct broker *b, struct leader_queue *lq);
 
 /* Ends the queue's purge, if one is running, without replying. */
 void purge_drop(struct leader_queue *lq);

@@ -11,6 +11,7 @@ start(struct broker *b, const struct queue *q, struct api_request *request)
 {
     struct task_spec spec = {
         .kind = TASK_MOVE,
+        .credential = api_credential(request),
         .rate = request->rate,
         .target = slice_of(request->target, request->target_size),
     };

@@ -101,6 +101,18 @@ purge_refuse(struct broker *b, struct leader_queue *lq, unsigned code)
 }
 
 void
+purge_enforce(struct broker *b, struct leader_queue *lq)
+{
+    unsigned code =
+        lq->purge == NULL ? 0 : api_authorize(b, lq->queue, lq->purge->request);
+    if (code == 0)
+        return;
+    timer_cancel(b, &lq->timers[TIMER_PURGE]);
+    lq->purged_ms = 0; /* Another client may purge at once. */
+    api_refuse(b, end(lq), code);
+}
+
+void
 purge_drop(struct leader_queue *lq)
 {
     if (lq->purge != NULL)

@@ -88,7 +88,7 @@ lease_messages(struct broker *b, const struct queue *q, struct api_request *requ
         m = expiry_next_ready(b, leader_queue_of(q), m);
         if (m == NULL)
             break;
-        uint64_t batch = lease_begin(b, m, secs);
+        uint64_t batch = lease_begin(b, m, secs, api_credential(request));
         m->poller = poller;
         required_batch = batch > required_batch ? batch : required_batch;
         describe(b, m, &request->messages[request->message_count++]);
@@ -346,6 +346,20 @@ polls_refuse(struct broker *b, struct leader_queue *lq, unsigned code)
     struct poll *poll;
     while ((poll = first_poll(lq)) != NULL)
         api_refuse(b, poll_take(b, poll), code);
+}
+
+void
+polls_enforce(struct broker *b, struct leader_queue *lq)
+{
+    struct list *lists[] = {&lq->polls, &lq->paused_polls, &lq->pager.polls};
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        LIST_FOREACH_SAFE (node, lists[i]) {
+            struct poll *poll = CONTAINER_OF(node, struct poll, in_leader_queue);
+            unsigned code = api_authorize(b, lq->queue, poll->request);
+            if (code != 0)
+                api_refuse(b, poll_take(b, poll), code);
+        }
+    }
 }
 
 void

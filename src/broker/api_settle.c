@@ -219,7 +219,7 @@ extend(struct broker *b, struct message *m, struct api_request *request, unsigne
     request->results[i].until_ms = b->clock.time_ms + (uint64_t)1000 * secs;
     request->results[i].lease = m->delivery.lease;
     if (secs > 0) {
-        uint64_t batch = lease_extend(b, m, secs, is_renewed);
+        uint64_t batch = lease_extend(b, m, secs, is_renewed, api_credential(request));
         /* This also attributes a lease that an earlier leader granted. */
         m->poller =
             poller_note_request(b, leader_queue_of(m->queue), &request->identity);

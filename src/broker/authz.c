@@ -1,40 +1,49 @@
-/* Checks the permissions of WebSocket clients. A login that matches no access key is
- * checked against the queue's passwords next, so a wrong secret is throttled and
- * rejected like a wrong password. */
+/* Checks and enforces permissions with the broker's own parsed copy of the access keys. A
+ * login that matches no access key is checked against the queue's passwords next, so a wrong
+ * secret is throttled and rejected like a wrong password. */
 #include "broker/authz.h"
 
-#include "base/mem.h"
 #include "broker/access.h"
+#include "broker/api.h"
 #include "broker/client.h"
 #include "broker/internal.h"
+#include "broker/lease.h"
+#include "broker/session.h"
+#include "broker/task.h"
+#include "queue/leased.h"
+#include "queue/message_history.h"
 
 #include <string.h>
 
-/* Returns the access key with the login's id and secret, or NULL. */
-static const struct record_access *
-find_key(const struct broker *b, const struct login_fields *login)
+/* The number of leases of one queue that are checked in one iteration. */
+#define LEASES_CHECKED_MAX 16384
+
+/* --- Checks --- */
+
+/* Returns the current access keys. They are parsed on first use after each change. While
+ * they are not parsed, no access key holds anything, so no secret needs a timer. */
+static const struct access_keys *
+keys_of(struct broker *b)
 {
-    const struct stored_access *stored =
-        access_find(b->state, slice_of(login->username, login->username_size));
-    struct slice secret = slice_of(login->password, login->password_size);
-    if (stored == NULL)
-        return NULL;
-    const struct record_access *key = &stored->fields;
-    bool is_valid = access_is_same_secret(key->secrets[0], secret) ||
-                    (key->until_ms > b->clock.time_ms &&
-                     access_is_same_secret(key->secrets[1], secret));
-    return is_valid ? key : NULL;
+    if (b->keys == NULL) {
+        b->keys = access_keys_of(b->state, b->clock.time_ms);
+        if (b->keys->expires_ms != UINT64_MAX)
+            timer_set(b, &b->secret_expiry, b->keys->expires_ms);
+    }
+    return b->keys;
 }
 
 bool
 authz_check_key(struct broker *b, struct client *c, const struct login_fields *login)
 {
-    const struct record_access *key = find_key(b, login);
-    if (key == NULL)
+    const struct access_key *key =
+        access_key_find(keys_of(b), slice_of(login->username, login->username_size));
+    struct credential credential;
+    if (key == NULL ||
+        !access_has_secret(key, slice_of(login->password, login->password_size),
+                           b->clock.time_ms, &credential))
         return false;
-    client_set_key(b, c, key->number);
-    c->key_login = mem_alloc(sizeof *login);
-    *c->key_login = *login;
+    client_set_credential(b, c, credential);
     return true;
 }
 
@@ -44,35 +53,34 @@ authz_permissions_of(const struct broker *b,
                      struct access_key *ret_key)
 {
     *ret_key = (struct access_key){.rule_count = 0};
-    if (c->key_login == NULL) {
+    if (c->key == KEY_NONE) {
         struct access_rule *rule = &ret_key->rules[ret_key->rule_count++];
         rule->permissions = ACCESS_PUBLISH | ACCESS_INSPECT | ACCESS_MANAGE;
         rule->pattern_size = (uint8_t)strlen(c->lq->queue->name);
         memcpy(rule->pattern, c->lq->queue->name, rule->pattern_size);
         return;
     }
-    const struct record_access *key = find_key(b, c->key_login);
-    if (key != NULL)
-        access_fill_key(ret_key, &(struct record_access){.id = key->id,
-                                                         .rules = key->rules,
-                                                         .quotas = key->quotas,
-                                                         .number = key->number});
+    const struct stored_access *stored = access_find_number(b->state, c->key);
+    if (stored == NULL)
+        return;
+    struct record_access key = stored->fields;
+    key.secrets[0].size = key.secrets[1].size = 0;
+    access_fill_key(ret_key, &key);
 }
 
-uint64_t
-authz_login_fingerprint(const struct login_secret *login)
+struct slice
+authz_key_id(const struct broker *b, const struct client *c)
 {
-    return get_u64(login->salt) | 1;
+    const struct stored_access *stored = access_find_number(b->state, c->key);
+    return stored != NULL ? stored->fields.id : slice_from_text("");
 }
 
 void
-authz_actor(const struct client *c, struct actor *ret_actor)
+authz_actor(const struct broker *b, const struct client *c, struct actor *ret_actor)
 {
-    const struct login_fields *key = c->key_login;
     const struct login_secret *own = &c->lq->queue->logins[ROLE_ADMIN];
-    if (key != NULL)
-        actor_set(ret_actor, ACTOR_KEY, VIA_WSS,
-                  slice_of(key->username, key->username_size));
+    if (c->key != KEY_NONE)
+        actor_set(ret_actor, ACTOR_KEY, VIA_WSS, authz_key_id(b, c));
     else
         actor_set(ret_actor, ACTOR_LOGIN, VIA_WSS,
                   slice_of(own->username, own->username_size));
@@ -110,63 +118,174 @@ authz_needed_for(enum admin_command command)
     return ACCESS_MANAGE;
 }
 
-/* Returns true if the client has any of the permissions in `needed` on its queue. */
+/* Returns true if the credential is valid and allows an action on the named queue. An access
+ * key needs any of the permissions in `needed`. A queue password must be that of `role`. */
 static bool
-has_permission(const struct broker *b, const struct client *c, uint8_t needed)
+permits(struct broker *b,
+        struct credential credential,
+        const char *name,
+        enum login_role role,
+        uint8_t needed)
 {
-    const struct queue *q = c->lq->queue;
-    struct access_verdict verdict;
-    struct access_key key;
-    if (c->key_login == NULL)
+    if (credential.key == KEY_ANONYMOUS || credential_pack(credential) == 0)
         return true;
-    authz_permissions_of(b, c, &key);
-    return access_check(&key, slice_from_text(q->name), needed, &verdict) &&
-           !access_denies(b->state, q, &verdict);
+    if (credential.key == KEY_NONE)
+        return login_accepts(
+            &state_queue_by_name(b->state, slice_from_text(name))->logins[role],
+            credential);
+    const struct access_key *key = access_key_of(keys_of(b), credential);
+    return key != NULL && access_allows(b->state, key, name, needed);
 }
 
 bool
-authz_allow(const struct broker *b, const struct client *c, enum admin_command command)
+authz_allow(struct broker *b, const struct client *c, enum admin_command command)
 {
-    return has_permission(b, c, authz_needed_for(command));
+    return permits(b, client_credential(c), c->lq->queue->name, ROLE_ADMIN,
+                   authz_needed_for(command));
 }
 
 bool
-authz_allow_role(const struct broker *b, const struct client *c)
+authz_allow_role(struct broker *b,
+                 struct credential credential,
+                 const char *queue,
+                 enum login_role role)
 {
     static const uint8_t needed[ROLE_COUNT] = {
         [ROLE_PUBLISHER] = ACCESS_PUBLISH,
         [ROLE_SUBSCRIBER] = ACCESS_CONSUME,
         [ROLE_ADMIN] = ACCESS_TO_SEE,
     };
-    return has_permission(b, c, needed[c->role]);
+    return permits(b, credential, queue, role, needed[role]);
 }
 
-void
-authz_enforce(struct broker *b, struct client *c)
+/* Returns true if the key may move messages to the named queue. */
+static bool
+may_move_to(const struct access_key *key, struct slice target)
 {
-    const struct login_fields *login = c->key_login;
-    if (login == NULL || c->role == ROLE_ADMIN || c->phase != CLIENT_OPEN)
-        return;
-    const struct record_access *key = find_key(b, login);
-    if (key == NULL || !authz_allow_role(b, c))
-        client_disconnect(b, c, batch_required_for_read(b));
-    else if (!access_is_same_secret(key->secrets[0],
-                                    slice_of(login->password, login->password_size)))
-        timer_set(b, &c->secret_expiry, key->until_ms);
+    return target.size == 0 ||
+           (access_permissions(key, target) & (ACCESS_PUBLISH | ACCESS_MANAGE)) != 0;
 }
 
-void
-authz_key_changed(struct broker *b, struct slice id)
+bool
+authz_allow_api(struct broker *b, struct api_request *request)
 {
-    LIST_FOREACH (in_state, &b->state->queues) {
-        struct leader_queue *lq =
-            leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
-        LIST_FOREACH (node, &lq->clients) {
-            struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
-            const struct login_fields *login = c->key_login;
-            if (login != NULL &&
-                slice_equal(id, slice_of(login->username, login->username_size)))
-                authz_enforce(b, c);
+    if (request->key < KEY_FIRST)
+        return true;
+    const struct access_key *key = access_key_of(keys_of(b), api_credential(request));
+    if (key == NULL ||
+        !may_move_to(key, slice_of(request->target, request->target_size)))
+        return false;
+    if (request->viewer != NULL) {
+        request->viewer->rule_count = key->rule_count;
+        memcpy(request->viewer->rules, key->rules, sizeof key->rules);
+    }
+    return request->verdict.needed == 0 ||
+           access_check(key, slice_of(request->queue, request->queue_size),
+                        request->verdict.needed, &request->verdict);
+}
+
+/* --- Enforcement --- */
+
+/* A client whose password is still being checked is rejected when that check ends. */
+static uint32_t
+enforce_clients(struct broker *b, struct leader_queue *lq)
+{
+    uint32_t count = 0;
+    LIST_FOREACH_SAFE (node, &lq->clients) {
+        struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+        if (c->phase == CLIENT_OPEN &&
+            !authz_allow_role(b, client_credential(c), lq->queue->name, c->role)) {
+            client_revoke(b, c);
+            count++;
         }
     }
+    return count;
+}
+
+static bool
+permits_task(struct broker *b, const struct queue *q, const struct queue_task *task)
+{
+    return permits(b, task->credential, q->name, ROLE_ADMIN, ACCESS_MANAGE) &&
+           (task->credential.key < KEY_FIRST ||
+            may_move_to(access_key_of(keys_of(b), task->credential),
+                        slice_from_text(task->target_name)));
+}
+
+static void
+enforce_tasks(struct broker *b, const struct queue *q)
+{
+    for (enum task_kind kind = 0; kind < TASK_KINDS; kind++) {
+        const struct queue_task *task = task_running(q, kind);
+        if (task != NULL && !permits_task(b, q, task))
+            (void)!broker_cancel_task(b, q, &task->id);
+    }
+}
+
+static void
+enforce_sessions(struct broker *b, const struct queue *q)
+{
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
+         n = tree_next(n)) {
+        const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
+        if (!authz_allow_role(b, x->credential, q->name, ROLE_SUBSCRIBER))
+            session_revoke(b, consumer_of(x));
+    }
+}
+
+/* The walk looks up its position after each requeue, because a requeue can also change the
+ * other leased messages of an ordered message key. */
+void
+authz_enforce_leases(struct broker *b, struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    uint64_t permitted = 0; /* The last credential that has passed the check. */
+    struct message *m = leased_from(q, lq->revoke_until_ms, lq->revoke_order);
+    for (unsigned checked = 0; m != NULL; checked++) {
+        lq->revoke_until_ms = m->until_ms;
+        lq->revoke_order = m->order;
+        if (checked == LEASES_CHECKED_MAX || b->leases_ended == TICK_LEASES_MAX) {
+            timer_set(b, &lq->timers[TIMER_REVOKE], b->clock.time_ms);
+            return;
+        }
+        if (credential_pack(m->credential) == permitted ||
+            authz_allow_role(b, m->credential, q->name, ROLE_SUBSCRIBER)) {
+            permitted = credential_pack(m->credential);
+            m = leased_next(m);
+        } else {
+            b->leases_ended++;
+            (void)requeue_interrupted(b, m, MSG_HISTORY_REVOKED);
+            m = leased_from(q, lq->revoke_until_ms, lq->revoke_order);
+        }
+    }
+}
+
+/* Requeued messages are dispatched in the next iteration, so no revoked client gets them. */
+uint32_t
+authz_enforce(struct broker *b, struct leader_queue *lq)
+{
+    polls_enforce(b, lq);
+    purge_enforce(b, lq);
+    uint32_t count = enforce_clients(b, lq);
+    enforce_sessions(b, lq->queue);
+    enforce_tasks(b, lq->queue);
+    lq->revoke_until_ms = lq->revoke_order = 0;
+    authz_enforce_leases(b, lq);
+    return count;
+}
+
+void
+authz_drop_keys(struct broker *b)
+{
+    timer_cancel(b, &b->secret_expiry);
+    access_keys_put(b->keys);
+    b->keys = NULL;
+}
+
+void
+authz_keys_changed(struct broker *b)
+{
+    authz_drop_keys(b);
+    LIST_FOREACH (node, &b->state->queues)
+        (void)authz_enforce(
+            b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
 }

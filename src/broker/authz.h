@@ -1,24 +1,28 @@
-/* Checks the permissions of WebSocket clients.
+/* Checks credentials and permissions on the leader, and ends the activity of a credential
+ * that is revoked.
  *
- * A client that logged in with an access key has that key's permissions while its
- * secret is valid. An administrator's key is checked again for every request. The
- * requests of publishers and subscribers are not checked. Instead, authz_enforce()
- * closes their connections when the key no longer allows their role.
+ * Every client, API request, session, lease and task records its credential
+ * (queue/credential.h). A login or API request is checked when the broker handles it, so a
+ * request that has waited in a gateway or for the disk cannot outlive a revocation. An
+ * administrator's permissions are checked for every request. The requests of publishers and
+ * subscribers are not checked. Instead, authz_enforce() closes those clients.
  *
- * An administrator that logged in with queue credentials may publish to, inspect and
- * manage only that queue. */
+ * Sessions, leases and tasks survive a failover, so their credentials are replicated, and a
+ * new leader completes any enforcement that its predecessor had begun.
+ *
+ * An administrator that logged in with a queue password may publish to, inspect and manage
+ * only that queue. Core thread of the leader only. */
 #ifndef HF_BROKER_AUTHZ_H
 #define HF_BROKER_AUTHZ_H
 
-#include "rpc/access.h"
-#include "rpc/rpc.h"
+#include "rpc/api_request.h"
 
 struct broker;
 struct client;
-struct login_secret;
+struct leader_queue;
 
-/* Returns true if the login has the id and a valid secret of an access
- * key. In that case, stores the key's number and a copy of the credentials in the client. */
+/* Returns true if the login has the id and a valid secret of an access key. In that case,
+ * makes that key the client's credential. */
 bool
 authz_check_key(struct broker *b, struct client *c, const struct login_fields *login);
 /* Stores the client's current permissions in ret_key, in the form of an access key
@@ -27,27 +31,40 @@ authz_check_key(struct broker *b, struct client *c, const struct login_fields *l
 void authz_permissions_of(const struct broker *b,
                           const struct client *c,
                           struct access_key *ret_key);
-/* Returns a nonzero fingerprint of a queue's credentials, which changes whenever they
- * are replaced. A new leader uses it to check that a client's login is still valid. */
-uint64_t authz_login_fingerprint(const struct login_secret *login);
+/* Returns the id of the client's access key, which is borrowed until the key changes.
+ * Returns an empty slice if the client uses no access key. */
+struct slice authz_key_id(const struct broker *b, const struct client *c);
 /* Stores the client's identity for the audit log in *ret_actor. */
-void authz_actor(const struct client *c, struct actor *ret_actor);
+void
+authz_actor(const struct broker *b, const struct client *c, struct actor *ret_actor);
 /* Returns a mask of permissions, any one of which allows the command. */
 uint8_t authz_needed_for(enum admin_command command);
 /* Returns true if the client may run the command on the queue that it logged in to. */
-bool
-authz_allow(const struct broker *b, const struct client *c, enum admin_command command);
-/* Returns true if the client may have its role on its queue. An access key needs the
- * publish permission for a publisher, consume for a subscriber, and any permission in
- * ACCESS_TO_SEE for an administrator. Queue credentials belong to one role, so they
- * always allow it. */
-bool authz_allow_role(const struct broker *b, const struct client *c);
-/* Closes a logged-in publisher or subscriber if its access key no longer allows its
- * role. If the client's secret is valid only for a limited time, schedules another
- * check for the end of that time. Does nothing for other clients. */
-void authz_enforce(struct broker *b, struct client *c);
-/* Calls authz_enforce() for every client that logged in with this access key. Call it
- * after the key was changed or deleted. The time is linear in the number of clients. */
-void authz_key_changed(struct broker *b, struct slice id);
+bool authz_allow(struct broker *b, const struct client *c, enum admin_command command);
+/* Returns true if the credential is valid and allows the role on the named queue, which
+ * must exist if the credential is a queue password. An access key needs the publish
+ * permission for a publisher, consume for a subscriber, and any permission in
+ * ACCESS_TO_SEE for an administrator. */
+bool authz_allow_role(struct broker *b,
+                      struct credential credential,
+                      const char *queue,
+                      enum login_role role);
+/* Repeats the protocol's permission check of an API request with the leader's access keys,
+ * and updates request->verdict and request->viewer. Returns false if the request is no longer
+ * permitted. */
+bool authz_allow_api(struct broker *b, struct api_request *request) MUST_USE;
+
+/* Ends the clients, long polls, purge, tasks, sessions and leases of the queue that their
+ * credentials no longer permit, and requeues their messages. If there are many sessions or
+ * leases, timers end the rest. Returns the number of clients that it has closed. */
+uint32_t authz_enforce(struct broker *b, struct leader_queue *lq);
+/* Continues to end the queue's revoked leases when TIMER_REVOKE fires. */
+void authz_enforce_leases(struct broker *b, struct leader_queue *lq);
+/* Calls authz_enforce() for every queue. Call it when an access key has changed, when
+ * TIMER_SECRET fires, and when this node starts leading. The time is linear in the number of
+ * queues, clients, long polls and sessions. */
+void authz_keys_changed(struct broker *b);
+/* Discards the broker's copy of the access keys. Call it when this node stops leading. */
+void authz_drop_keys(struct broker *b);
 
 #endif

@@ -67,6 +67,7 @@ broker_new(struct state *state, const struct broker_options *options)
     pager_init(b, options);
     heap_init(&b->timers);
     parked_init(&b->parking);
+    b->secret_expiry.kind = TIMER_SECRET;
     return b;
 }
 
@@ -124,6 +125,7 @@ broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
         if (s->has_damaged)
             admin_dead_letter_damaged(
                 b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
+    authz_keys_changed(b);
 }
 
 static void
@@ -158,6 +160,7 @@ broker_stop_leading(struct broker *b)
     if (!b->is_leading)
         return;
     parked_drop(b);
+    authz_drop_keys(b);
     scan_windows_drop(b);
     broker_recovery_cancel(b);
     LIST_FOREACH (node, &s->queues) {
@@ -189,6 +192,8 @@ expire_and_dispatch(struct broker *b, struct leader_queue *lq, enum timer_kind k
         sessions_expire(b, lq);
     else if (kind == TIMER_LEASES)
         leases_expire(b, lq);
+    else if (kind == TIMER_REVOKE)
+        authz_enforce_leases(b, lq);
     else
         ack_timeouts_expire(b, lq);
     dispatch(b, lq);
@@ -202,6 +207,7 @@ fire(struct broker *b, struct timer *timer)
     case TIMER_SAVED:
     case TIMER_LEASES:
     case TIMER_ACKS:
+    case TIMER_REVOKE:
         expire_and_dispatch(b, timer->owner, timer->kind);
         break;
     case TIMER_STATS:
@@ -254,7 +260,7 @@ fire(struct broker *b, struct timer *timer)
         recovery_step(b);
         break;
     case TIMER_SECRET:
-        authz_enforce(b, timer->owner);
+        authz_keys_changed(b);
         break;
     case TIMER_PUSH:
         admin_push(b, timer->owner);
@@ -440,7 +446,7 @@ handle_request(struct broker *b, struct client *c, struct request *r)
         logout_handle(b, c, r);
         return;
     case RPC_ADMIN:
-        authz_actor(c, &b->actor);
+        authz_actor(b, c, &b->actor);
         admin_handle(b, c, r);
         broker_set_actor(b, NULL);
         return;

@@ -64,15 +64,18 @@ client_find_verifying(struct broker *b, uint64_t number)
 }
 
 void
-client_set_key(struct broker *b, struct client *c, uint32_t key)
+client_set_credential(struct broker *b, struct client *c, struct credential credential)
 {
+    uint32_t key = credential.key;
     struct tenant *old = c->tenant;
     c->key = key;
+    c->generation = credential.generation;
     c->tenant = tenant_get(tenant_of_key(b->state, key, c->lq->queue));
     tenant_put(b->state, old);
     if (c->login == NULL)
         return;
     c->login->login->login_token.key = key;
+    c->login->login->login_token.generation = credential.generation;
     c->login->login->login_token.tenant = tenant_number(key, c->lq->queue);
 }
 
@@ -98,10 +101,11 @@ client_new(struct broker *b,
         .frames_sent = reattach_state->frames_sent,
         .sent = reattach_state->bytes_sent,
         .push = {.kind = TIMER_PUSH, .owner = c},
-        .secret_expiry = {.kind = TIMER_SECRET, .owner = c},
     };
     assert((unsigned)c->role < ROLE_COUNT && (unsigned)c->type < QUEUE_TYPE_COUNT);
-    client_set_key(b, c, reattach_state->login_token.key);
+    client_set_credential(b, c,
+                          (struct credential){reattach_state->login_token.key,
+                                              reattach_state->login_token.generation});
     map_insert(&b->clients, &c->in_clients,
                hash_name((struct client_name){c->origin, c->id}));
     list_push_back(&lq->clients, &c->in_leader_queue);
@@ -114,7 +118,11 @@ client_log_in(struct broker *b, struct leader_queue *lq, struct request *login)
 {
     struct login_token *token = &login->login->login_token;
     token->queue = lq->queue->number;
-    token->key = login->login->link.name_size > 0 ? login->login->link.key : KEY_NONE;
+    const struct link_fields *link = &login->login->link;
+    token->key = link->name_size > 0 ? link->key : KEY_NONE;
+    token->generation = link->name_size > 0
+                            ? link->generation
+                            : login_generation(&lq->queue->logins[login->login->role]);
     token->tenant = tenant_number(token->key, lq->queue);
     const struct reattach_state reattach_state = {
         .login_token = *token,
@@ -153,13 +161,12 @@ client_set_presettled_bytes(struct broker *b, struct client *c, uint64_t bytes)
 }
 
 void
-client_disconnect(struct broker *b, struct client *c, uint64_t required_batch)
+client_revoke(struct broker *b, struct client *c)
 {
-    assert(c->phase == CLIENT_OPEN);
-    outbox_close(b, c, required_batch);
-    c->phase = CLIENT_ENDING;
+    outbox_revoke(b, c, batch_required_for_read(b));
     if (c->consumer != NULL)
-        consumer_update(b, c->consumer); /* Stops further deliveries. */
+        session_revoke(b, c->consumer);
+    client_free(b, c);
 }
 
 void
@@ -188,7 +195,6 @@ client_free(struct broker *b, struct client *c)
     client_set_presettled_bytes(b, c, 0);
     c->lq->used_ms = b->clock.time_ms;
     timer_cancel(b, &c->push);
-    timer_cancel(b, &c->secret_expiry);
     parked_forget_client(c);
     if (list_is_linked(&c->in_copy))
         list_remove(&c->in_copy);
@@ -202,7 +208,6 @@ client_free(struct broker *b, struct client *c)
         b->last_client = NULL;
     if (c->login != NULL)
         rpc_free(&c->login->rpc);
-    mem_free_secret(c->key_login);
     tenant_put(b->state, c->tenant);
     bytes_fini(&c->buffered_replies);
     mem_free(c);

@@ -31,19 +31,19 @@ struct client *client_new(struct broker *b,
  * the request. */
 struct client *
 client_log_in(struct broker *b, struct leader_queue *lq, struct request *login);
-/* Sets the client's access key number and its tenant, also in the login token of a pending login.
+/* Sets the client's credential and its tenant, also in the login token of a pending login.
  * The client must be in phase CLIENT_VERIFYING. */
-void client_set_key(struct broker *b, struct client *c, uint32_t key);
+void
+client_set_credential(struct broker *b, struct client *c, struct credential credential);
 /* Marks the client as logged in and adds it to the queue's counts. */
 void client_open(struct client *c);
 /* Sets the number of bytes in the client's presettled (at-most-once) deliveries that
  * are not sent yet. Also updates the totals of its queue and of the broker, which count
  * towards the memory limits. */
 void client_set_presettled_bytes(struct broker *b, struct client *c, uint64_t bytes);
-/* Closes the connection of a logged-in client once required_batch is committed. From now
- * on, the client gets no deliveries and its requests are discarded. The client is freed
- * when its connection reports that it has closed. */
-void client_disconnect(struct broker *b, struct client *c, uint64_t required_batch);
+/* Ends the session of a client whose credential no longer permits its role, and frees the client.
+ * Its connection or AMQP link is closed when the revocation is committed. */
+void client_revoke(struct broker *b, struct client *c);
 /* Saves or ends the session of a client whose connection has closed, and frees the
  * client. frames_sent is the number of deliveries that were sent. The caller must call
  * dispatch(). */

@@ -155,7 +155,7 @@ viewer_of(const struct broker *b,
           const struct client *c,
           struct access_key *key_storage)
 {
-    if (c->key_login == NULL)
+    if (c->key == KEY_NONE)
         return (struct viewer){.queue = c->lq->queue->number};
     authz_permissions_of(b, c, key_storage);
     return (struct viewer){.key = key_storage};

@@ -91,6 +91,9 @@ struct leader_queue {
     bool prefers_polls;
     /* True if a copy-mode message was published since this node became the leader. */
     bool has_copied;
+    /* The lease end and order number at which authz_enforce_leases() continues. */
+    uint64_t revoke_until_ms;
+    uint64_t revoke_order;
     struct purge *purge; /* The purge in progress, or NULL. */
     uint64_t purged_ms;  /* When the last purge began, or 0. */
     /* The last message id that the scan for expired dead letters has examined. */
@@ -163,6 +166,7 @@ struct consumer {
     bool is_resumed_here;
     /* True if the saved session cannot be resumed, so it ends as soon as possible. */
     bool expires_at_once;
+    bool is_revoked; /* True if the session ends because its credential was revoked. */
     /* True while the session is retained for its gateway to reattach it
      * (broker_await_gateways()). It is then not in lq->saved. */
     bool is_awaited;
@@ -209,6 +213,7 @@ struct client {
     struct leader_queue *lq;
     /* The number of the client's access key, KEY_ANONYMOUS, or KEY_NONE for a queue password. */
     uint32_t key;
+    uint32_t generation; /* See struct credential. */
     /* A reference to the tenant that the client is charged to. It is the queue's tenant unless
      * the client uses an access key or is anonymous. */
     struct tenant *tenant;
@@ -234,12 +239,6 @@ struct client {
     uint64_t presettled_bytes;
     struct timer push;
     uint64_t push_ms;
-    /* A copy of the login if the client used an access key (broker/authz.h), otherwise
-     * NULL. */
-    struct login_fields *key_login;
-    /* Runs while the secret in key_login is valid only for a limited time, because the
-     * access key was rotated. */
-    struct timer secret_expiry;
     enum client_phase phase;
     enum queue_type type;
     enum login_role role;
@@ -262,6 +261,8 @@ struct broker {
     struct client *last_client;
     struct map polls;
     struct pollers pollers;
+    struct access_keys *keys;   /* The parsed access keys (broker/authz.h), or NULL. */
+    struct timer secret_expiry; /* Runs until keys->expires_ms. */
     struct parking parking;
     struct scans scans;
     /* Limits the rate at which the segments of large queues are read to find expired
@@ -338,6 +339,13 @@ static inline struct leader_queue *
 leader_queue_of(const struct queue *q)
 {
     return q->leader;
+}
+
+/* Returns the credential with which the client logged in. */
+static inline struct credential
+client_credential(const struct client *c)
+{
+    return (struct credential){c->key, c->generation};
 }
 
 /* Returns the leader state of a session, or NULL on a follower. */

@@ -194,20 +194,28 @@ next_lease(const struct message *m)
 }
 
 uint64_t
-lease_begin(struct broker *b, struct message *m, uint64_t secs)
+lease_begin(struct broker *b,
+            struct message *m,
+            uint64_t secs,
+            struct credential credential)
 {
     struct queue_totals *totals = &m->queue->totals;
-    struct record_lease lease = {m->id, next_lease(m), b->clock.time_ms + 1000 * secs};
+    struct record_lease lease = {m->id, next_lease(m), b->clock.time_ms + 1000 * secs,
+                                 credential};
     totals->delivered++;
     totals->redelivered += m->deliveries > 0;
     return set_lease(b, m, RECORD_LEASE, &lease);
 }
 
 uint64_t
-lease_extend(struct broker *b, struct message *m, uint64_t secs, bool is_renewed)
+lease_extend(struct broker *b,
+             struct message *m,
+             uint64_t secs,
+             bool is_renewed,
+             struct credential credential)
 {
     struct record_lease lease = {m->id, is_renewed ? next_lease(m) : m->delivery.lease,
-                                 b->clock.time_ms + 1000 * secs};
+                                 b->clock.time_ms + 1000 * secs, credential};
     return set_lease(b, m, RECORD_EXTEND, &lease);
 }
 

@@ -9,14 +9,20 @@
 struct broker;
 struct leader_queue;
 
-/* Leases a waiting message for secs seconds. Returns the batch that the reply must wait
+/* Leases a waiting message for secs seconds to the client with this credential. Returns the batch that the reply must wait
  * for. */
-uint64_t lease_begin(struct broker *b, struct message *m, uint64_t secs);
-/* Sets a lease to end secs seconds from now. The lease may already have expired, with m
+uint64_t lease_begin(struct broker *b,
+                     struct message *m,
+                     uint64_t secs,
+                     struct credential credential);
+/* Sets a lease to end secs seconds from now, and transfers it to this credential. The lease may already have expired, with m
  * waiting again. If is_renewed is true, the lease gets a new number. Returns the batch
  * that the reply must wait for. */
-uint64_t
-lease_extend(struct broker *b, struct message *m, uint64_t secs, bool is_renewed);
+uint64_t lease_extend(struct broker *b,
+                      struct message *m,
+                      uint64_t secs,
+                      bool is_renewed,
+                      struct credential credential);
 /* Ends expired leases, up to TICK_LEASES_MAX per iteration. The caller must call
  * dispatch(). */
 void leases_expire(struct broker *b, struct leader_queue *lq);
@@ -36,7 +42,7 @@ void requeue_unseen(struct broker *b, struct message *m, uint64_t order);
 /* Requeues an in-flight message at its old position, without counting the delivery.
  * Returns the batch that the reply must wait for. */
 uint64_t requeue_in_place(struct broker *b, struct message *m);
-/* Works like requeue_in_place() for a message whose consumer shut down while it was
+/* Works like requeue_in_place() for a message whose consumer shut down or was revoked while it was
  * processing it. The delivery counts towards max-deliveries, but m is never dead-lettered.
  * `kind` is the enum msg_history_kind to record. */
 uint64_t requeue_interrupted(struct broker *b, struct message *m, uint8_t kind);

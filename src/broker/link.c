@@ -4,6 +4,7 @@
 
 #include "broker/access.h"
 #include "broker/audit.h"
+#include "broker/authz.h"
 #include "broker/client.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
@@ -40,15 +41,33 @@ create(struct broker *b, struct slice name)
     return status == ST_FULL ? FAILURE_NO_DISK_SPACE : FAILURE_NAME;
 }
 
+/* Repeats the protocol's permission check, because the access key may have changed since. */
+static bool
+is_still_permitted(struct broker *b,
+                   const struct link_fields *link,
+                   enum login_role role)
+{
+    char name[LIMIT_QUEUE_NAME_BYTES + 1] = "";
+    memcpy(name, link->name, link->name_size);
+    return link->key < KEY_FIRST ||
+           authz_allow_role(b, (struct credential){link->key, link->generation}, name,
+                            role);
+}
+
 /* Finds or creates the link's queue and checks the limits. Returns 0 or an error
  * code. */
 static unsigned
-find_lq(struct broker *b, const struct link_fields *link, struct leader_queue **ret_lq)
+find_lq(struct broker *b,
+        const struct link_fields *link,
+        enum login_role role,
+        struct leader_queue **ret_lq)
 {
     struct slice name = slice_of(link->name, link->name_size);
     const struct queue *found = state_queue_by_name(b->state, name);
     if (access_denies(b->state, found, &link->verdict))
         return FAILURE_DLQ_PERMISSION;
+    if (!is_still_permitted(b, link, role))
+        return FAILURE_DENIED;
     if (link->is_topic != (found != NULL && found->topic != NULL))
         return link->is_topic ? FAILURE_NO_TOPIC : FAILURE_TOPIC_ADDRESS;
     if (found == NULL) {
@@ -73,7 +92,7 @@ void
 link_attach(struct broker *b, struct request *login)
 {
     struct leader_queue *lq = NULL;
-    unsigned code = find_lq(b, &login->login->link, &lq);
+    unsigned code = find_lq(b, &login->login->link, login->login->role, &lq);
     if (code == 0 && login->login->role == ROLE_SUBSCRIBER && lq->queue->topic != NULL)
         code = FAILURE_IS_TOPIC;
     if (code != 0) {
@@ -86,7 +105,7 @@ link_attach(struct broker *b, struct request *login)
         c->consumer->is_presettled = login->login->link.is_presettled;
         c->consumer->round_robin_seq = ++lq->round_robin_seq;
         login->reply.id = c->consumer->session->id;
-        session_set_identity(c, &login->login->identity);
+        session_set_identity(b, c, &login->login->identity);
     }
     login->reply.number = lq->queue->settings[SETTING_MAX_MESSAGE_BYTES];
     reply_ok(b, c, login, REPLY_STATUS, batch_required_for_read(b));

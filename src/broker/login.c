@@ -83,7 +83,7 @@ check(struct broker *b, struct client *c, const struct request *r)
     const struct login_fields *login = r->login;
     if (c->role == ROLE_ADMIN && c->type == QUEUE_COPY)
         return FAILURE_ADMIN_COPY;
-    if (!authz_allow_role(b, c))
+    if (!authz_allow_role(b, client_credential(c), c->lq->queue->name, c->role))
         return FAILURE_DENIED;
     unsigned code = check_session(b, c, login);
     if (code != 0)
@@ -120,7 +120,7 @@ open_subscriber(struct broker *b, struct client *c, struct request *r)
         session_begin(b, c, login->capacity);
     }
     r->reply.id = c->consumer->session->id;
-    session_set_identity(c, &login->identity);
+    session_set_identity(b, c, &login->identity);
     reply_ok(b, c, r, REPLY_SESSION, batch_open_number(b));
     consumer_update(b, c->consumer);
     dispatch(b, c->lq);
@@ -141,12 +141,8 @@ open_client(struct broker *b, struct client *c, struct request *r)
 {
     struct current_request outer = reply_log_begin(b, &r->rpc, false);
     client_open(c);
-    authz_enforce(b, c);
     if (c->is_extended)
         r->login->settings = settings_of(c->lq->queue);
-    if (c->key_login == NULL)
-        r->login->login_token.login_fingerprint =
-            authz_login_fingerprint(&c->lq->queue->logins[c->role]);
     if (c->role == ROLE_SUBSCRIBER && c->type == QUEUE_DISTRIBUTE) {
         open_subscriber(b, c, r);
     } else if (c->role == ROLE_PUBLISHER && r->login->has_producer) {
@@ -197,7 +193,10 @@ broker_verified(struct broker *b, uint64_t conn, bool is_valid)
     struct request *r = take_login(b, conn, &c);
     if (r == NULL)
         return;
-    if (!is_valid) {
+    /* The password may have been revoked while it was being checked. */
+    if (!is_valid ||
+        (c->key == KEY_NONE &&
+         !login_accepts(&c->lq->queue->logins[c->role], client_credential(c)))) {
         refuse(b, c, r, FAILURE_LOGIN);
         return;
     }

@@ -10,6 +10,7 @@
 #include "broker/admin.h"
 #include "broker/api.h"
 #include "broker/audit.h"
+#include "broker/authz.h"
 #include "broker/broker.h"
 #include "broker/client.h"
 #include "broker/dead_letters.h"
@@ -225,11 +226,14 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
     return ST_OK;
 }
 
-enum status
-broker_set_login(struct broker *b,
-                 struct slice name,
-                 const struct record_login_set *set,
-                 uint64_t *ret_batch)
+/* Replaces a queue's password. If ret_closed is not NULL, also revokes all logins of the role and
+ * stores the number of closed connections there. */
+static enum status
+set_login(struct broker *b,
+          struct slice name,
+          const struct record_login_set *set,
+          uint64_t *ret_batch,
+          uint32_t *ret_closed)
 {
     struct queue *q = NULL;
     enum status st = leader_queue_find(b, name, &q);
@@ -241,15 +245,40 @@ broker_set_login(struct broker *b,
     record.login = *set;
     if (!record_decodes(&record))
         return ST_CORRUPT;
+    /* The administrator's password of a subscription also applies to NAME.dlq. */
+    const struct queue *queues[] = {
+        q, set->role == ROLE_ADMIN ? dead_letters_queue(b->state, q) : NULL, NULL};
     batch_pin(b);
-    *ret_batch = operate_apply(b, &record);
-    /* These credentials also apply to NAME.dlq. */
-    if (set->role == ROLE_ADMIN && dead_letters_queue(b->state, q) != NULL) {
-        record.queue = dead_letters_queue(b->state, q)->number;
-        operate_apply(b, &record);
+    for (unsigned i = 0; queues[i] != NULL; i++) {
+        record.queue = queues[i]->number;
+        record.login.login.revocations =
+            queues[i]->logins[set->role].revocations + (ret_closed != NULL);
+        *ret_batch = operate_apply(b, &record);
     }
     batch_unpin(b);
+    for (unsigned i = 0; ret_closed != NULL && queues[i] != NULL; i++)
+        *ret_closed += authz_enforce(b, leader_queue_of(queues[i]));
     return ST_OK;
+}
+
+enum status
+broker_set_login(struct broker *b,
+                 struct slice name,
+                 const struct record_login_set *set,
+                 uint64_t *ret_batch)
+{
+    return set_login(b, name, set, ret_batch, NULL);
+}
+
+enum status
+broker_revoke_login(struct broker *b,
+                    struct slice name,
+                    const struct record_login_set *set,
+                    uint64_t *ret_batch,
+                    uint32_t *ret_closed)
+{
+    *ret_closed = 0;
+    return set_login(b, name, set, ret_batch, ret_closed);
 }
 
 /* A subscription's dlq-retention-secs is the retention of its NAME.dlq. */
@@ -378,27 +407,6 @@ broker_end_session(struct broker *b,
     }
     dispatch(b, leader_queue_of(q));
     return ST_OK;
-}
-
-uint32_t
-broker_close_role(struct broker *b,
-                  struct slice name,
-                  enum login_role role,
-                  uint64_t batch)
-{
-    struct queue *q = NULL;
-    uint32_t count = 0;
-    if (leader_queue_find(b, name, &q) != ST_OK)
-        return 0;
-    LIST_FOREACH (node, &leader_queue_of(q)->clients) {
-        struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
-        if (c->role != role || c->phase != CLIENT_OPEN || c->is_link ||
-            c->key_login != NULL)
-            continue;
-        client_disconnect(b, c, batch);
-        count++;
-    }
-    return count;
 }
 
 bool

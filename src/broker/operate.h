@@ -111,14 +111,13 @@ enum status broker_end_session(struct broker *b,
                                struct slice name,
                                uint64_t number,
                                uint64_t *ret_batch) MUST_USE;
-/* Closes the connections that are logged in to the named queue with the given role,
- * except AMQP links, and returns their number. Their sessions are saved as after any
- * disconnect. Call it after broker_set_login(), and pass the batch from that call, so
- * that the connections close when the new credentials are committed. */
-uint32_t broker_close_role(struct broker *b,
-                           struct slice name,
-                           enum login_role role,
-                           uint64_t batch);
+/* Works like broker_set_login(), and also ends everything that earlier passwords of the role
+ * hold (broker/authz.h). Stores the number of closed connections in *ret_closed. */
+enum status broker_revoke_login(struct broker *b,
+                                struct slice name,
+                                const struct record_login_set *set,
+                                uint64_t *ret_batch,
+                                uint32_t *ret_closed) MUST_USE;
 /* Returns true if this node leads and the session has a connection. */
 bool broker_session_is_live(const struct session *x);
 /* Returns the number of clients that are logged in to q with the given role, in either

@@ -53,6 +53,14 @@ outbox_close(struct broker *b, struct client *c, uint64_t required_batch)
 }
 
 void
+outbox_revoke(struct broker *b, struct client *c, uint64_t required_batch)
+{
+    struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
+    *rpc = (struct rpc_msg){.conn = c->id, .kind = RPC_CLOSE, .is_revoked = true};
+    outbox_post(b, c, rpc, required_batch);
+}
+
+void
 outbox_close_unknown(struct broker *b,
                      const struct rpc_msg *from,
                      uint64_t required_batch)

@@ -24,6 +24,8 @@ void outbox_post(struct broker *b,
 void outbox_probe(struct broker *b, struct client *c);
 /* Closes the client's connection after its earlier output, without an error reply. */
 void outbox_close(struct broker *b, struct client *c, uint64_t required_batch);
+/* Works like outbox_close() for a client whose credential was revoked. */
+void outbox_revoke(struct broker *b, struct client *c, uint64_t required_batch);
 /* Closes the connection that sent the RPC message `from`. Use it when the broker has no
  * client for that connection. */
 void outbox_close_unknown(struct broker *b,

@@ -23,37 +23,10 @@
 #include "broker/producer.h"
 #include "broker/session.h"
 
-#include <string.h>
-
 static bool
 has_session(const struct reattach_state *s)
 {
     return s->role == ROLE_SUBSCRIBER && s->type == QUEUE_DISTRIBUTE;
-}
-
-/* Returns true if the credentials with which the client logged in are still valid. They
- * may have been revoked, and the previous leader's command to close the connection may
- * have been lost in the failover. */
-static bool
-is_still_valid(struct broker *b, struct client *c, const struct reattach *a)
-{
-    const struct queue *q = c->lq->queue;
-    const struct previous_login *previous = &q->previous_logins[c->role];
-    uint64_t mark = a->state.login_token.login_fingerprint;
-    if (c->is_link)
-        return true;
-    if (mark != 0)
-        return mark == authz_login_fingerprint(&q->logins[c->role]) ||
-               (previous->until_ms > b->clock.time_ms &&
-                mark == authz_login_fingerprint(&previous->login));
-    struct login_fields login = {.role = c->role,
-                                 .username_size = (uint8_t)strlen(a->key.id),
-                                 .password_size = (uint8_t)strlen(a->key.secret)};
-    memcpy(login.username, a->key.id, login.username_size);
-    memcpy(login.password, a->key.secret, login.password_size);
-    bool is_valid = authz_check_key(b, c, &login) && authz_allow_role(b, c);
-    explicit_bzero(&login, sizeof login);
-    return is_valid;
 }
 
 /* Returns the client's saved consumer, or NULL if the session has ended or was resumed
@@ -143,7 +116,7 @@ attach_session(struct broker *b,
                const struct reattach *a)
 {
     session_reattach(b, c, consumer);
-    session_set_identity(c, &a->identity);
+    session_set_identity(b, c, &a->identity);
     if (c->is_link) {
         consumer->is_presettled = a->state.is_presettled;
         consumer->round_robin_seq = ++c->lq->round_robin_seq;
@@ -174,14 +147,15 @@ restore_client(struct broker *b, struct leader_queue *lq, const struct reattach 
         return false;
     struct client *c = client_new(b, lq, &a->rpc, s);
     bool is_listening = c->role == ROLE_ADMIN && s->is_listening;
-    if (!is_still_valid(b, c, a) || (is_listening && !events_may_listen(b, c)) ||
+    /* The previous leader's command to close a revoked client may have been lost. */
+    if (!authz_allow_role(b, client_credential(c), lq->queue->name, c->role) ||
+        (is_listening && !events_may_listen(b, c)) ||
         (s->login_token.producer_generation != 0 &&
          !producer_reattach(c, &s->login_token))) {
         client_free(b, c);
         return false;
     }
     client_open(c);
-    authz_enforce(b, c);
     if (consumer != NULL)
         attach_session(b, c, consumer, a);
     if (c->role == ROLE_ADMIN && s->push_secs > 0)

@@ -7,6 +7,7 @@
 #include "broker/session.h"
 
 #include "base/mem.h"
+#include "broker/authz.h"
 #include "broker/internal.h"
 #include "broker/isolation.h"
 #include "broker/lease.h"
@@ -64,6 +65,7 @@ session_begin(struct broker *b, struct client *c, uint32_t capacity)
         .session = lq->queue->next_session,
         .id = clock_session_id(&b->clock),
         .capacity = capacity,
+        .credential = client_credential(c),
     };
     struct session *x = session_open(b->state, lq->queue, &fields, c->is_link);
     batch_add_session(b, lq, c->is_link ? RECORD_LINK_OPEN : RECORD_SESSION_OPEN,
@@ -76,13 +78,12 @@ session_begin(struct broker *b, struct client *c, uint32_t capacity)
 }
 
 void
-session_set_identity(struct client *c, const struct client_identity *identity)
+session_set_identity(const struct broker *b,
+                     struct client *c,
+                     const struct client_identity *identity)
 {
-    const struct login_fields *key = c->key_login;
     c->consumer->identity = *identity;
-    if (key != NULL)
-        IDENTITY_SET(c->consumer->identity.access_key,
-                     slice_of(key->username, key->username_size));
+    IDENTITY_SET(c->consumer->identity.access_key, authz_key_id(b, c));
 }
 
 const struct client_identity *
@@ -154,8 +155,9 @@ session_continue(struct broker *b,
         .session = x->number,
         .id = clock_session_id(&b->clock),
         .capacity = capacity,
+        .credential = client_credential(c),
     };
-    session_resume(b->state, x, &fields.id, fields.capacity);
+    session_resume(b->state, x, &fields);
     batch_add_session(b, consumer->lq, RECORD_SESSION_RESUME, &fields);
     consumer->assign_batch = batch_open_number(b);
     consumer->is_resumed_here = true;
@@ -296,6 +298,18 @@ return_all_detached(struct broker *b, const struct consumer *consumer)
     }
 }
 
+/* Requeues the messages that a revoked consumer may have received. They did not cause the end of
+ * the session, so they neither fail nor become suspects. */
+static void
+return_all_revoked(struct broker *b, const struct session *x)
+{
+    LIST_FOREACH_SAFE (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (!m->is_unseen)
+            (void)requeue_interrupted(b, m, MSG_HISTORY_REVOKED);
+    }
+}
+
 enum session_ending {
     ENDING_LOGOUT,
     ENDING_LOST, /* The client has disappeared, or its AMQP link has ended. */
@@ -326,7 +340,9 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
            !tree_is_linked(&consumer->in_saved));
     bool has_volatile = holds_volatile(x);
     b->released += 1 + x->unacked_count;
-    if (consumer->has_detached)
+    if (consumer->is_revoked)
+        return_all_revoked(b, x);
+    else if (consumer->has_detached)
         return_all_detached(b, consumer);
     else if (ending != ENDING_LOGOUT && isolation_applies_to(consumer))
         return_all_lost(b, x, history_kind_of(x, ending));
@@ -416,6 +432,21 @@ session_drop(struct broker *b, struct client *c)
         consumer_end(b, consumer, ENDING_LOST);
     else
         consumer_save(b, consumer, c->is_timed_out);
+}
+
+void
+session_revoke(struct broker *b, struct consumer *consumer)
+{
+    consumer->is_revoked = true;
+    if (consumer->client != NULL) {
+        consumer_leave(b, consumer);
+        consumer_save(b, consumer, true);
+    } else if (!consumer->expires_at_once) {
+        tree_remove(&consumer->lq->saved, &consumer->in_saved);
+        consumer->expires_at_once = true;
+        tree_insert(&consumer->lq->saved, &consumer->in_saved);
+        sessions_schedule(b, consumer->lq);
+    }
 }
 
 void

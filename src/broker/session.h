@@ -31,7 +31,9 @@ bool session_allows_capacity(const struct client *c, uint32_t capacity);
 void session_begin(struct broker *b, struct client *c, uint32_t capacity);
 /* Stores the identity of the client, which must have a session, with that session. The
  * access key of a WebSocket client is taken from its verified login. */
-void session_set_identity(struct client *c, const struct client_identity *identity);
+void session_set_identity(const struct broker *b,
+                          struct client *c,
+                          const struct client_identity *identity);
 /* Returns the identity of the session's current or last client, borrowed from the session.
  * Its strings are empty if this node does not know the client. */
 const struct client_identity *session_identity(const struct session *x);
@@ -82,5 +84,8 @@ uint64_t session_deadline_ms(const struct session *x);
 /* Sets the timer for the first saved session to expire, using the current timeout
  * setting. */
 void sessions_schedule(struct broker *b, struct leader_queue *lq);
+/* Detaches a session whose credential is revoked from its client, if it has one. The session
+ * cannot be resumed, and sessions_expire() ends it in one of the next iterations. */
+void session_revoke(struct broker *b, struct consumer *consumer);
 
 #endif

@@ -575,11 +575,16 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         .kind = spec->kind,
         .state = TASK_RUNNING,
         .rate = spec->rate,
+        .credential = spec->credential,
         .started_ms = b->clock.time_ms,
         .before_ms = spec->before_ms != 0 ? spec->before_ms : b->clock.time_ms + 1,
         .reasons = spec->reasons,
         .max = spec->max,
     };
+    /* A subscription's password can start a task on NAME.dlq, which counts its revocations
+     * separately. */
+    if (task.credential.key == KEY_NONE && task.credential.generation != 0)
+        task.credential.generation = login_generation(&q->logins[ROLE_ADMIN]);
     copy_filters(spec, &task);
     unsigned code = task_is_replay(task.kind) ? plan_replay(b, q, spec, &task)
                                               : plan_move(b, q, spec, &task);

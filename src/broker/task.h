@@ -19,7 +19,8 @@ struct task_runner;
  * no rate limit. */
 struct task_spec {
     enum task_kind kind;
-    uint32_t rate; /* The maximum number of messages per second. */
+    struct credential credential; /* The task is cancelled if this is revoked. */
+    uint32_t rate;                /* The maximum number of messages per second. */
     /* For TASK_MOVE, the name of the target queue. If it is empty, each message returns
      * to the queue that it came from. */
     struct slice target;

@@ -21,8 +21,9 @@ enum timer_kind {
     TIMER_NOTIFICATION,   /* Queue: a notification is due. */
     TIMER_PAGE_IN,        /* Queue: the next page-in step is due. */
     TIMER_COMPACT,        /* Queue: the next compaction step is due. */
+    TIMER_REVOKE,         /* Queue: the search for revoked leases goes on. */
     TIMER_PUSH,           /* Client: live statistics are due. */
-    TIMER_SECRET,         /* Client: the secret of its access key expires. */
+    TIMER_SECRET,         /* Broker: the previous secret of an access key expires. */
     TIMER_RESTRICTION,    /* Consumer: its restriction ends. */
     TIMER_POLL,           /* Long poll: the wait times out. */
     TIMER_SCAN,           /* Scan window: data has arrived, or a check is due. */

@@ -26,9 +26,10 @@ forward_lease(struct broker *b, const struct message *m)
     struct record record;
     record.type = RECORD_LEASE;
     record.queue = m->queue->number;
-    record.lease = (struct record_lease){m->id, m->delivery.lease,
-                                         m->state == MESSAGE_LEASED ? m->until_ms
-                                                                    : b->clock.time_ms};
+    record.lease = (struct record_lease){
+        m->id, m->delivery.lease,
+        m->state == MESSAGE_LEASED ? m->until_ms : b->clock.time_ms,
+        m->state == MESSAGE_LEASED ? m->credential : (struct credential){0, 0}};
     batch_add(b, leader_queue_of(m->queue), &record);
 }
 

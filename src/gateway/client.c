@@ -67,7 +67,6 @@ gateway_client_free(struct gateway *g, struct gateway_client *client)
     g->last_client = NULL;
     g->status.clients--;
     g->orphaned_bytes -= client->orphaned_bytes;
-    mem_free_secret(client->key);
     mem_free(client->identity);
     mem_free(client->sent);
     mem_free(client);
@@ -209,8 +208,6 @@ gateway_client_put_reattach(struct gateway *g, const struct gateway_client *clie
     struct reattach *a = mem_calloc(1, sizeof *a + count * sizeof *a->sent);
     a->rpc = (struct rpc_msg){.conn = client->conn, .kind = RPC_REATTACH};
     a->state = client->reattach_state;
-    if (client->key != NULL)
-        a->key = *client->key;
     if (client->identity != NULL)
         a->identity = *client->identity;
     a->sent_count = count;
@@ -320,14 +317,6 @@ record_login(struct gateway_client *client,
     s->session = replied->reply.id;
     if (s->role == ROLE_SUBSCRIBER && client->identity == NULL)
         client->identity = mem_copy(&login->identity, sizeof login->identity);
-    if (client->phase == GATEWAY_CLIENT_OPEN && !s->is_link &&
-        s->login_token.login_fingerprint == 0 &&
-        login->username_size <= ACCESS_ID_BYTES &&
-        login->password_size <= ACCESS_SECRET_BYTES) {
-        client->key = mem_calloc(1, sizeof *client->key);
-        memcpy(client->key->id, login->username, login->username_size);
-        memcpy(client->key->secret, login->password, login->password_size);
-    }
 }
 
 static void

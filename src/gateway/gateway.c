@@ -93,6 +93,12 @@ gateway_id(const struct gateway *g)
     return g->options.id;
 }
 
+bool
+gateway_is_unavailable(const struct gateway *g)
+{
+    return g->is_unavailable;
+}
+
 const struct gateway_status *
 gateway_status(const struct gateway *g)
 {

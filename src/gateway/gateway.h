@@ -148,6 +148,9 @@ struct gateway_status {
     uint64_t closed_total;
 };
 
+/* Returns true if the gateway serves no clients, because it has not yet reached a leader or
+ * has closed them all (invariant W4). */
+bool gateway_is_unavailable(const struct gateway *g);
 /* Returns the current status, which the gateway owns. */
 const struct gateway_status *gateway_status(const struct gateway *g);
 

@@ -32,9 +32,6 @@ struct gateway_client {
     bool is_orderly;         /* See signal.is_orderly. */
     uint64_t orphaned_bytes; /* The memory of the requests pending at the close. */
     struct reattach_state reattach_state;
-    /* The access key that the client logged in with, or NULL. It is presented again to
-     * a new leader. */
-    struct access_login *key;
     /* The identity of a consumer for a new leader, or NULL for other clients. */
     struct client_identity *identity;
     /* The client's unacked deliveries are sent[sent_from] to sent[sent_end - 1], oldest

@@ -142,6 +142,8 @@ struct conn {
 void conn_start(struct arrival *a);
 /* Recomputes the deadlines of all connections after a timeout setting has changed. */
 void conn_set_all_deadlines(struct worker *w);
+/* Calls protocol.check_access() for every connection whose protocol is running. */
+void conn_check_all_access(struct worker *w);
 /* Closes all connections immediately, without sending anything. cause is logged. */
 void conn_drop_all(struct worker *w, const char *cause);
 void conn_free(struct conn *c); /* Frees a connection in CONN_DEAD. */

@@ -116,6 +116,19 @@ conn_tick(struct conn *c)
 }
 
 void
+conn_check_all_access(struct worker *w)
+{
+    LIST_FOREACH_SAFE (node, &w->conns) {
+        struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
+        if (c->stream.state == NULL || c->listener->protocol->check_access == NULL)
+            continue;
+        uint64_t start = output_end(&c->stream.out);
+        c->listener->protocol->check_access(stream_of(c));
+        act_on(c, start);
+    }
+}
+
+void
 conn_send_close(struct conn *c, enum close_reason reason)
 {
     c->listener->protocol->end(stream_of(c), reason);

@@ -38,6 +38,8 @@
 #include <unistd.h>
 
 #define FLUSH_MS         10000 /* The time allowed for sending the remaining output. */
+/* The total time in CONN_FLUSH and CONN_LINGER if the client's credential is revoked. */
+#define REVOKED_MS       500
 #define MS_A_SECOND      1000u
 /* A connection that paused reading at a limit resumes when its usage has fallen to that
  * limit divided by this number. */
@@ -383,7 +385,8 @@ conn_finish(struct conn *c, enum ending ending)
     forget_input(c);
     count_close(c, ending);
     conn_set_state(c, CONN_FLUSH);
-    c->ends_ms = worker_now_ms(c->worker) + FLUSH_MS;
+    c->ends_ms =
+        worker_now_ms(c->worker) + (c->stream.is_revoked ? REVOKED_MS : FLUSH_MS);
     bytes_fini(&c->rest);
     conn_mark_dirty(c);
     conn_want_read(c, true); /* Input is read and discarded. */

@@ -167,7 +167,8 @@ shut_down(struct conn *c)
     conn_want_read(c, true);
     if (c->state == CONN_DEAD)
         return;
-    c->ends_ms = worker_now_ms(c->worker) + LINGER_MS;
+    if (!c->stream.is_revoked)
+        c->ends_ms = worker_now_ms(c->worker) + LINGER_MS;
     timers_set(&c->worker->timers, &c->timer, c->ends_ms);
     if (shutdown(c->fd, SHUT_WR) != 0)
         conn_drop(c, "reset by the client");

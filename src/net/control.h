@@ -14,6 +14,7 @@ enum control_kind {
     /* A leader became reachable or unreachable (struct control_serving). */
     CONTROL_SERVING,
     CONTROL_LIMITS, /* A timeout has changed, so deadlines must be recomputed. */
+    CONTROL_ACCESS, /* The access keys have changed, so all logins must be checked. */
     CONTROL_DRAIN,  /* Close all connections gradually (struct control_drain). */
     CONTROL_STOP,   /* Close all connections and end the thread. */
 };

@@ -291,7 +291,7 @@ deliver_rpcs(struct worker *w, struct mail *mail)
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
         struct conn *c = find(w, rpc->conn);
-        if (c != NULL && rpc->kind == RPC_CLOSE) {
+        if (c != NULL && rpc->kind == RPC_CLOSE && !rpc->is_revoked) {
             /* Before the close, send as much of the backlog as the socket accepts. */
             deliver_backlog(c);
             c = find(w, rpc->conn);

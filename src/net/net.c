@@ -207,6 +207,13 @@ net_set_serving(struct net *n, bool is_serving)
 }
 
 void
+net_check_access(struct net *n)
+{
+    const struct worker_control access = {.kind = CONTROL_ACCESS};
+    post_to_all(n, &access, sizeof(access));
+}
+
+void
 net_send(struct net *n, struct rpc_msg *rpc)
 {
     uint64_t index = rpc_connection(rpc->conn) >> WORKER_SHIFT;

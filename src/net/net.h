@@ -91,6 +91,9 @@ void net_remove_queue(struct net *n, uint32_t number);
  * false, new connections wait for up to LIMIT_LEADER_WAIT_MS and are then closed. Open
  * connections are not affected. */
 void net_set_serving(struct net *n, bool is_serving);
+/* Makes every connection check its credential again (protocol.check_access()). Call it
+ * after the access keys have changed. */
+void net_check_access(struct net *n);
 /* Queues an RPC message for the thread of its connection, until net_flush() is called.
  * Takes ownership of rpc. The message is discarded if the connection has closed. */
 void net_send(struct net *n, struct rpc_msg *rpc);

@@ -54,6 +54,9 @@ on_control(struct worker *w, struct worker_control *control)
     case CONTROL_LIMITS:
         conn_set_all_deadlines(w);
         break;
+    case CONTROL_ACCESS:
+        conn_check_all_access(w);
+        break;
     case CONTROL_DRAIN:
         drain_begin(w, CONTAINER_OF(control, struct control_drain, control)->drain_ms);
         break;

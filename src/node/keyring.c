@@ -2,12 +2,15 @@
  * so a request can finish with the set that it started with. */
 #include "node/keyring.h"
 
+#include "base/log.h"
+
 void
 keyring_init(struct keyring *k)
 {
     (void)pthread_mutex_init(&k->lock, NULL);
     k->keys = access_keys_new(0);
-    k->keys->may_be_old = true;
+    k->keys->may_be_old = k->keys->is_suspended = true;
+    k->has_logged_suspension = false;
     /* A newly created replicated state also has no keys and an access_version of 0. */
     k->version = 0;
 }
@@ -19,19 +22,45 @@ keyring_fini(struct keyring *k)
     (void)pthread_mutex_destroy(&k->lock);
 }
 
-void
-keyring_sync(struct keyring *k, const struct state *s, bool may_be_old)
+/* Every node starts with suspended keys, which is not worth a log event. */
+static void
+log_suspension(struct keyring *k, bool is_suspended)
 {
-    if (k->version == s->access_version && k->keys->may_be_old == may_be_old)
-        return;
+    if (is_suspended)
+        log_event(
+            LOG_WARN, "keys.suspended", "reason=%s",
+            "\"this node is out of contact with the leader, so it accepts only the "
+            "control socket\"");
+    else if (k->has_logged_suspension)
+        log_event(LOG_INFO, "keys.resumed", "reason=%s",
+                  "\"this node has the leader's access keys again\"");
+    k->has_logged_suspension = is_suspended;
+}
+
+bool
+keyring_sync(struct keyring *k,
+             const struct state *s,
+             uint64_t wall_ms,
+             bool may_be_old,
+             bool is_suspended)
+{
+    may_be_old = may_be_old || is_suspended;
+    if (k->keys->is_suspended != is_suspended)
+        log_suspension(k, is_suspended);
+    else if (k->version == s->access_version && k->keys->may_be_old == may_be_old &&
+             wall_ms < k->keys->expires_ms)
+        return false;
     k->version = s->access_version;
-    struct access_keys *fresh = access_keys_of(s);
+    struct access_keys *fresh =
+        is_suspended ? access_keys_new(0) : access_keys_of(s, wall_ms);
     fresh->may_be_old = may_be_old;
+    fresh->is_suspended = is_suspended;
     (void)pthread_mutex_lock(&k->lock);
     struct access_keys *old = k->keys;
     k->keys = fresh;
     (void)pthread_mutex_unlock(&k->lock);
     access_keys_put(old);
+    return true;
 }
 
 struct access_keys *

@@ -70,6 +70,10 @@ struct protocol {
     /* Runs when stream.due_ms is reached, for example to send batched output or a
      * heartbeat. May be NULL if the protocol never sets due_ms. */
     void (*tick)(struct stream *s);
+    /* Runs after the node's access keys have changed, and ends the connection if its
+     * credential is no longer valid. May be NULL if the protocol does not check access
+     * keys itself. */
+    void (*check_access)(struct stream *s);
     /* Writes the protocol's final output, if any, when the node closes the
      * connection. */
     void (*end)(struct stream *s, enum close_reason reason);

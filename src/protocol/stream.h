@@ -80,6 +80,9 @@ struct stream {
     /* True once a login has succeeded. The limits for unauthenticated connections then
      * no longer apply. */
     bool is_authenticated;
+    /* True if the connection ends because its credential was revoked. The client then
+     * gets only a fraction of a second to read the remaining output. */
+    bool is_revoked;
     /* If true, the protocol accepts no input until its current work is done. */
     bool is_busy;
     /* If true, further input is ignored, because a pending reply will end the

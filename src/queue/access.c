@@ -196,6 +196,7 @@ access_encode(struct bytes *out, const struct record_access *fields)
         bytes_put_slice(out, fields->secrets[i]);
     }
     bytes_put_u64(out, fields->until_ms);
+    bytes_put_u32(out, fields->generation);
     bytes_put_u16(out, (uint16_t)fields->rules.size);
     bytes_put_slice(out, fields->rules);
     bytes_put_u8(out, fields->quotas.is_exempt);
@@ -214,6 +215,7 @@ access_decode(struct reader *r, struct record_access *ret_fields)
         ret_fields->secrets[i] = read_slice(r, size);
     }
     ret_fields->until_ms = read_u64(r);
+    ret_fields->generation = read_u32(r);
     uint16_t size = read_u16(r);
     ret_fields->rules = read_slice(r, size);
     ret_fields->number = KEY_NONE;

@@ -189,7 +189,7 @@ apply_session(struct state *s,
     struct session *x = need_session(q, fields->session);
     struct requeue how = {.now_ms = now_ms, .order = fields->order};
     if (type == RECORD_SESSION_RESUME) {
-        session_resume(s, x, &fields->id, fields->capacity);
+        session_resume(s, x, fields);
     } else if (type == RECORD_SESSION_CAPACITY) {
         session_set_capacity(s, x, fields->capacity);
     } else if (type == RECORD_SESSION_SAVE) {

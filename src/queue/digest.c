@@ -46,7 +46,7 @@ mix_session(uint64_t h, const struct session *x)
     if (x->has_prev)
         h = digest_mix_id(h, &x->prev_id);
     h = digest_mix(h, flags << 32 | x->capacity);
-    h = digest_mix(h, x->next_unacked);
+    h = digest_mix(digest_mix(h, x->next_unacked), credential_pack(x->credential));
     return digest_mix(h, x->is_saved ? x->saved_ms : 0);
 }
 
@@ -54,6 +54,7 @@ static uint64_t
 mix_login(uint64_t h, const struct login_secret *login)
 {
     h = digest_mix_bytes(h, slice_of(login->username, login->username_size));
+    h = digest_mix(h, login->revocations);
     h = digest_mix_bytes(h, slice_of(login->salt, LOGIN_SALT_BYTES));
     return digest_mix_bytes(h, slice_of(login->hash, LOGIN_HASH_BYTES));
 }

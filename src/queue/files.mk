@@ -11,6 +11,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/backlog_internal.h \
 	src/queue/backlog_ops.c \
 	src/queue/bulk.c src/queue/bulk.h \
+	src/queue/credential.h \
 	src/queue/dedup.c src/queue/dedup.h \
 	src/queue/digest.c src/queue/digest.h \
 	src/queue/envelope.h \

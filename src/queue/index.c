@@ -39,7 +39,8 @@ message_position(const struct message *m)
         /* Copying this field also copies dead_ms and until_ms, because the three share
          * a union. */
         .since = m->unacked_order,
-        .consumer = m->consumer,
+        .consumer = m->state == MESSAGE_UNACKED ? m->consumer : NULL,
+        .credential = m->credential,
         .delivery = m->delivery,
         .deliveries = m->deliveries,
         .state = m->state,
@@ -253,7 +254,10 @@ index_move_message(struct message *m, const struct message_position *to)
     m->ready_ms = to->ready_ms;
     m->deliveries = to->deliveries;
     m->delivery = to->delivery;
-    m->consumer = to->consumer;
+    if (to->state == MESSAGE_LEASED)
+        m->credential = to->credential;
+    else
+        m->consumer = to->consumer;
     m->unacked_order = to->since;
     m->dead_reason = to->dead_reason;
     if (m->state != MESSAGE_LEASED || to->state != MESSAGE_LEASED)
@@ -274,6 +278,7 @@ session_fields(const struct session *x)
         .id = x->id,
         .prev_id = x->prev_id,
         .saved_ms = x->saved_ms,
+        .credential = x->credential,
         .capacity = x->capacity,
         .has_prev = x->has_prev,
         .is_saved = x->is_saved,
@@ -331,6 +336,7 @@ session_set_fields(struct session *x, const struct session_fields *fields)
     x->id = fields->id;
     x->prev_id = fields->prev_id;
     x->saved_ms = fields->saved_ms;
+    x->credential = fields->credential;
     x->capacity = fields->capacity;
     x->has_prev = fields->has_prev;
     x->is_saved = fields->is_saved;

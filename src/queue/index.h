@@ -21,6 +21,7 @@ struct message_position {
      * unacknowledged, or its until_ms if it is leased. */
     uint64_t since;
     struct session *consumer;
+    struct credential credential; /* Used only if the message is leased. */
     struct delivery_info delivery;
     uint32_t deliveries;
     enum message_state state;
@@ -32,6 +33,7 @@ struct session_fields {
     struct uuid id;
     struct uuid prev_id;
     uint64_t saved_ms;
+    struct credential credential;
     uint32_t capacity;
     bool has_prev;
     bool is_saved;

@@ -63,6 +63,13 @@ leased_first(const struct queue *q)
 }
 
 struct message *
+leased_from(const struct queue *q, uint64_t until_ms, uint64_t order)
+{
+    struct end_key key = {until_ms, order};
+    return message_of(tree_lower(&q->leased, &key, false, compare_with_key));
+}
+
+struct message *
 leased_next(const struct message *m)
 {
     return message_of(tree_next(&m->in_leased));

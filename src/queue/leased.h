@@ -22,6 +22,10 @@ bool leased_is_taken(const struct queue *q, uint64_t until_ms, uint64_t order);
 /* Returns the message whose lease ends first, or NULL if there is none. */
 struct message *leased_first(const struct queue *q);
 
+/* Returns the first leased message that does not sort before this lease end and order
+ * number, or NULL. */
+struct message *leased_from(const struct queue *q, uint64_t until_ms, uint64_t order);
+
 /* Returns the message whose lease ends next after that of m, or NULL. */
 struct message *leased_next(const struct message *m);
 

@@ -3,7 +3,7 @@
 #ifndef HF_QUEUE_LOGIN_H
 #define HF_QUEUE_LOGIN_H
 
-#include "base/bytes.h"
+#include "queue/credential.h"
 
 enum login_role { ROLE_PUBLISHER, ROLE_SUBSCRIBER, ROLE_ADMIN, ROLE_COUNT };
 
@@ -16,6 +16,9 @@ struct login_secret {
     char username[128];
     uint8_t salt[LOGIN_SALT_BYTES];
     uint8_t hash[LOGIN_HASH_BYTES];
+    /* How often the role's password was rotated with --close. Each such rotation revokes
+     * all earlier logins (queue/credential.h). */
+    uint32_t revocations;
 };
 
 /* Replaced credentials that remain valid for a grace period. */
@@ -24,6 +27,21 @@ struct previous_login {
     /* The expiry in cluster time, or 0 if there are no previous credentials. */
     uint64_t until_ms;
 };
+
+/* Returns the credential.generation of a client that logs in with this password now. */
+static inline uint32_t
+login_generation(const struct login_secret *login)
+{
+    return login->revocations + 1;
+}
+
+/* Returns false if a rotation with --close has revoked `credential`, which is a password of
+ * the same queue and role as `login`. */
+static inline bool
+login_accepts(const struct login_secret *login, struct credential credential)
+{
+    return credential.generation == login_generation(login);
+}
 
 /* Appends credentials in the encoding that records and snapshots share. */
 void login_secret_encode(struct bytes *out, const struct login_secret *login);

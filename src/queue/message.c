@@ -131,6 +131,7 @@ message_lease(struct state *s,
     count_delivery(m, now_ms, &position);
     position.state = MESSAGE_LEASED;
     position.since = lease->until_ms;
+    position.credential = lease->credential;
     position.delivery.lease = lease->lease;
     struct msg_history_event event = {now_ms, 0, MSG_HISTORY_DELIVERED};
     message_move(s, m, &position, m->history != NULL ? &event : NULL);
@@ -146,6 +147,7 @@ message_extend(struct state *s, struct message *m, const struct record_lease *le
     struct message_position position = message_position(m);
     position.state = MESSAGE_LEASED;
     position.since = lease->until_ms;
+    position.credential = lease->credential;
     position.delivery.lease = lease->lease;
     message_move(s, m, &position, NULL);
 }

@@ -362,7 +362,9 @@ snapshot_message_put(struct bytes *out, const struct message *m)
     bytes_put_u64(out, m->ready_ms);
     bytes_put_u64(out, f->received_ms);
     bytes_put_u64(out, m->state == MESSAGE_WAITING ? 0 : m->unacked_order);
-    bytes_put_u64(out, m->state == MESSAGE_UNACKED ? m->consumer->number : 0);
+    bytes_put_u64(out, m->state == MESSAGE_UNACKED  ? m->consumer->number
+                       : m->state == MESSAGE_LEASED ? credential_pack(m->credential)
+                                                    : 0);
     bytes_put_u32(out, f->delay_secs);
     bytes_put_u32(out, m->deliveries);
     bytes_put_u32(out, f->body_crc);
@@ -520,7 +522,7 @@ digest_message(const struct message *m)
     if (m->state == MESSAGE_DEAD)
         h = digest_mix(digest_mix(h, m->dead_reason), m->dead_ms);
     if (m->state == MESSAGE_LEASED)
-        h = digest_mix(h, m->until_ms);
+        h = digest_mix(digest_mix(h, m->until_ms), credential_pack(m->credential));
     if (message_was_delivered(m)) {
         h = digest_mix(digest_mix(h, m->delivery.first_ms),
                        m->delivery.deliveries_before);

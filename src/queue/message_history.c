@@ -36,6 +36,7 @@ static const struct {
     [MSG_HISTORY_OVERDUE] = {"returned", "lease-over"},
     [MSG_HISTORY_EXHAUSTED] = {"dead", "attempts"},
     [MSG_HISTORY_DETACHED] = {"returned", "link-end"},
+    [MSG_HISTORY_REVOKED] = {"returned", "credential-revoked"},
     [MSG_HISTORY_TIMED_OUT] = {"returned", "ack-timeout"},
     [MSG_HISTORY_BLOCKED] = {"returned", "blocked"},
 };

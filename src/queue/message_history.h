@@ -40,6 +40,8 @@ enum msg_history_kind {
     /* Requeued without counting the delivery, because an earlier message with the same ordered
      * key had failed or was not yet deleted. */
     MSG_HISTORY_BLOCKED = 14,
+    MSG_HISTORY_REVOKED =
+        15, /* Requeued because its consumer's credential was revoked. */
     MSG_HISTORY_KIND_COUNT
 };
 

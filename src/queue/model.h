@@ -86,8 +86,12 @@ struct message {
         uint64_t until_ms; /* For MESSAGE_LEASED, the end of the lease. */
     };
     struct queue *queue;
-    /* The session to which the message is delivered. Set only for MESSAGE_UNACKED. */
-    struct session *consumer;
+    union {
+        /* For MESSAGE_UNACKED, the session to which the message is delivered. */
+        struct session *consumer;
+        /* For MESSAGE_LEASED, the credential that last began or extended the lease. */
+        struct credential credential;
+    };
     /* Leader only. Every change of state resets these fields to 0. */
     union {
         /* The sequence number of this delivery among all deliveries on the consumer's
@@ -151,6 +155,7 @@ struct session {
     /* The unacked_order value for the next durable message that is delivered to this
      * session. */
     uint64_t next_unacked;
+    struct credential credential; /* The credential that last opened or resumed it. */
     uint32_t capacity;
     uint32_t unacked_count;
     bool has_prev;

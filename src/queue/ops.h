@@ -145,11 +145,9 @@ struct session *session_open(struct state *s,
                              struct queue *q,
                              const struct record_session *fields,
                              bool is_link);
-/* Reconnects a saved session with a new id and capacity. The old id becomes prev_id. */
-void session_resume(struct state *s,
-                    struct session *x,
-                    const struct uuid *id,
-                    uint32_t capacity);
+/* Reconnects a saved session with a new id, capacity and credential. The old id becomes prev_id. */
+void
+session_resume(struct state *s, struct session *x, const struct record_session *resume);
 /* Reconnects a saved session without changing its id. */
 void session_connect(struct state *s, struct session *x);
 

@@ -131,6 +131,7 @@ login_secret_encode(struct bytes *out, const struct login_secret *login)
     bytes_put(out, login->username, login->username_size);
     bytes_put(out, login->salt, LOGIN_SALT_BYTES);
     bytes_put(out, login->hash, LOGIN_HASH_BYTES);
+    bytes_put_u32(out, login->revocations);
 }
 
 static void
@@ -176,6 +177,8 @@ put_session(struct bytes *out,
     if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME ||
         type == RECORD_SESSION_CAPACITY)
         bytes_put_u32(out, session->capacity);
+    if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME)
+        bytes_put_u64(out, credential_pack(session->credential));
     if (type == RECORD_SESSION_END || type == RECORD_SESSION_CLOSE)
         bytes_put_u64(out, session->order);
 }
@@ -202,6 +205,7 @@ put_lease(struct bytes *out, const struct record_lease *lease)
     bytes_put(out, lease->id.b, UUID_SIZE);
     bytes_put_u32(out, lease->lease);
     bytes_put_u64(out, lease->until_ms);
+    bytes_put_u64(out, credential_pack(lease->credential));
 }
 
 static void
@@ -501,6 +505,7 @@ login_secret_decode(struct reader *r, struct login_secret *ret_login)
     read_copy(r, ret_login->username, ret_login->username_size);
     read_copy(r, ret_login->salt, LOGIN_SALT_BYTES);
     read_copy(r, ret_login->hash, LOGIN_HASH_BYTES);
+    ret_login->revocations = read_u32(r);
 }
 
 static enum status
@@ -576,6 +581,8 @@ get_session(struct reader *r, enum record_type type, struct record_session *sess
     if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME ||
         type == RECORD_SESSION_CAPACITY)
         session->capacity = read_u32(r);
+    if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME)
+        session->credential = credential_unpack(read_u64(r));
     if (type == RECORD_SESSION_END || type == RECORD_SESSION_CLOSE)
         session->order = read_u64(r);
 }
@@ -600,6 +607,7 @@ get_lease(struct reader *r, struct record_lease *lease)
     read_id(r, &lease->id);
     lease->lease = read_u32(r);
     lease->until_ms = read_u64(r);
+    lease->credential = credential_unpack(read_u64(r));
 }
 
 static void

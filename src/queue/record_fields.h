@@ -6,6 +6,7 @@
 #include "base/limits.h"
 #include "base/uuid.h"
 #include "queue/backlog_fields.h"
+#include "queue/credential.h"
 #include "queue/event_fields.h"
 #include "queue/login.h"
 #include "queue/message_fields.h"
@@ -136,6 +137,7 @@ struct record_session {
     struct uuid id; /* For OPEN and RESUME, the new session id. */
     /* For OPEN, RESUME and CAPACITY, the maximum number of unacknowledged messages. */
     uint32_t capacity;
+    struct credential credential; /* For OPEN and RESUME, the client's credential. */
     /* For END and CLOSE, the order number (message.order) of the first requeued
      * message. Further messages get consecutive numbers in delivery order. */
     uint64_t order;
@@ -159,7 +161,8 @@ struct record_lease {
     struct uuid id;
     /* The lease number, which distinguishes successive leases of the same message. */
     uint32_t lease;
-    uint64_t until_ms; /* The end of the lease. */
+    uint64_t until_ms;            /* The end of the lease. */
+    struct credential credential; /* The credential of the client that asked for it. */
 };
 
 /* The fields of a LEASES_OVER record, which requeues the `count` durable messages whose
@@ -220,6 +223,9 @@ struct record_access {
     /* The current secret, and the previous secret or an empty slice. */
     struct slice secrets[2];
     uint64_t until_ms; /* The expiry of the previous secret, or 0 if there is none. */
+    /* The generation of the current secret, which starts at 1 and increases with each
+     * rotation. The previous secret has the generation before it. */
+    uint32_t generation;
     /* The key's permission rules as text, for access_rules_parse(). */
     struct slice rules;
     struct quotas quotas;
@@ -274,6 +280,7 @@ struct queue_task {
     enum task_state state;
     uint16_t failure; /* For TASK_FAILED, a code from rpc/error.h. Otherwise 0. */
     uint32_t rate;    /* The maximum messages per second, or 0 for no limit. */
+    struct credential credential; /* The credential that started the task. */
     uint64_t started_ms;
     uint64_t ended_ms; /* 0 while the task is running. */
     uint64_t moved;

@@ -34,6 +34,7 @@ session_open(struct state *s,
     x->id = fields->id;
     x->number = fields->session;
     x->capacity = fields->capacity;
+    x->credential = fields->credential;
     x->is_link = is_link;
     x->next_unacked = 1;
     list_init(&x->unacked);
@@ -59,19 +60,17 @@ change(struct state *s, struct session *x, const struct session_fields *fields)
 }
 
 void
-session_resume(struct state *s,
-               struct session *x,
-               const struct uuid *id,
-               uint32_t capacity)
+session_resume(struct state *s, struct session *x, const struct record_session *resume)
 {
     assert(x->is_saved && "only a saved session can be resumed");
-    assert(queue_session(x->queue, id) == NULL && "the session id is in use");
-    assert(capacity <= LIMIT_CAPACITY);
+    assert(queue_session(x->queue, &resume->id) == NULL && "the session id is in use");
+    assert(resume->capacity <= LIMIT_CAPACITY);
     struct session_fields fields = session_fields(x);
     fields.prev_id = x->id;
     fields.has_prev = true;
-    fields.id = *id;
-    fields.capacity = capacity;
+    fields.id = resume->id;
+    fields.capacity = resume->capacity;
+    fields.credential = resume->credential;
     fields.is_saved = false;
     fields.saved_ms = 0;
     change(s, x, &fields);

@@ -63,7 +63,9 @@ position_is_valid(const struct queue *q,
     position->state = (enum message_state)place;
     if (position->order >= q->next_order)
         return false;
-    if (position->state != MESSAGE_UNACKED && consumer != 0)
+    if (position->state == MESSAGE_LEASED)
+        position->credential = credential_unpack(consumer);
+    else if (position->state != MESSAGE_UNACKED && consumer != 0)
         return false;
     if (position->state != MESSAGE_DEAD && position->dead_reason != 0)
         return false;
@@ -331,6 +333,7 @@ load_session(struct snapshot_loader *l, struct reader *r)
     x->capacity = read_u32(r);
     x->saved_ms = read_u64(r);
     x->next_unacked = read_u64(r);
+    x->credential = credential_unpack(read_u64(r));
     if (!reader_done(r) || !session_is_valid(q, x, flags)) {
         mem_free(x);
         return ST_CORRUPT;

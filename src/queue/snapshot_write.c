@@ -177,6 +177,7 @@ write_session(struct snapshot *snapshot, const struct session *x)
     bytes_put_u32(b, x->capacity);
     bytes_put_u64(b, x->saved_ms);
     bytes_put_u64(b, x->next_unacked);
+    bytes_put_u64(b, credential_pack(x->credential));
     write_frame(snapshot, SNAPSHOT_SESSION, slice_of(NULL, 0));
     snapshot->counts.sessions++;
 }

@@ -62,7 +62,8 @@ fails_message(const struct walk *walk, const struct message *m, const char *text
 static const char *
 fault_of_consumer(const struct queue *q, const struct message *m)
 {
-    if ((m->state == MESSAGE_UNACKED) != (m->consumer != NULL))
+    if (m->state != MESSAGE_LEASED &&
+        (m->state == MESSAGE_UNACKED) != (m->consumer != NULL))
         return "has a consumer pointer that does not match its state";
     if (m->state != MESSAGE_UNACKED)
         return NULL;

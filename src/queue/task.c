@@ -197,6 +197,7 @@ task_encode(struct bytes *out, const struct queue_task *task)
     bytes_put_u8(out, (uint8_t)strlen(task->target_name));
     bytes_put(out, task->key, task->key_size);
     bytes_put_text(out, task->target_name);
+    bytes_put_u64(out, credential_pack(task->credential));
     if (task_is_replay(task->kind)) {
         bytes_put_u64(out, task->from_ms);
         cursor_encode(out, task->cursor);
@@ -232,6 +233,7 @@ task_decode(struct reader *r, struct queue_task *ret_task)
         read_copy(r, task.key, task.key_size);
         read_copy(r, task.target_name, name_size);
     }
+    task.credential = credential_unpack(read_u64(r));
     if (task_is_replay(task.kind)) {
         task.from_ms = read_u64(r);
         task.cursor = cursor_decode(r);

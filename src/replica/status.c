@@ -28,6 +28,12 @@ replica_accepts_clients(const struct replica *r)
     return r->phase == PHASE_LEADING || gateway_status(r->gateway)->accepts_clients;
 }
 
+bool
+replica_is_isolated(const struct replica *r)
+{
+    return r->phase != PHASE_LEADING && gateway_is_unavailable(r->gateway);
+}
+
 uint64_t
 replica_verified_index(const struct replica *r)
 {

@@ -26,6 +26,7 @@ access_keys_new(uint32_t count)
     set->by_number = (const struct access_key **)(void *)&set->keys[count];
     atomic_init(&set->refs, 1);
     set->count = count;
+    set->expires_ms = UINT64_MAX;
     return set;
 }
 
@@ -108,6 +109,18 @@ access_key_by_number(const struct access_keys *set, uint32_t number)
     return NULL;
 }
 
+const struct access_key *
+access_key_of(const struct access_keys *set, struct credential credential)
+{
+    const struct access_key *key = access_key_by_number(set, credential.key);
+    if (key == NULL || credential.generation == 0 ||
+        credential.generation == key->generation)
+        return key;
+    return key->secret_size[1] > 0 && credential.generation == key->generation - 1
+               ? key
+               : NULL;
+}
+
 static bool
 rule_fits(const struct access_rule *rule, struct slice queue)
 {
@@ -136,7 +149,8 @@ access_check(const struct access_key *key,
 {
     const struct slice suffix = slice_from_text(SUBSCRIPTION_DLQ_SUFFIX);
     unsigned granted = access_permissions(key, queue);
-    *ret_verdict = (struct access_verdict){.denies_queue = (granted & needed) == 0};
+    *ret_verdict = (struct access_verdict){.needed = needed,
+                                           .denies_queue = (granted & needed) == 0};
     if (queue.size <= suffix.size ||
         memcmp(slice_end(queue) - suffix.size, suffix.data, suffix.size) != 0)
         return !ret_verdict->denies_queue;
@@ -326,15 +340,39 @@ access_login_read(struct slice pair, struct access_login *ret_login)
     return true;
 }
 
+bool
+access_has_secret(const struct access_key *key,
+                  struct slice secret,
+                  uint64_t now_ms,
+                  struct credential *ret_credential)
+{
+    for (unsigned i = 0; i < (now_ms < key->until_ms ? 2u : 1u); i++) {
+        if (access_is_same_secret(slice_of(key->secret[i], key->secret_size[i]),
+                                  secret)) {
+            *ret_credential = access_credential(key, i);
+            return true;
+        }
+    }
+    return false;
+}
+
 const struct access_key *
 access_log_in(const struct access_keys *set,
               const struct access_login *login,
               uint64_t now_ms)
 {
     const struct access_key *key = access_key_find(set, slice_from_text(login->id));
-    for (int i = 0; key != NULL && i < (now_ms < key->until_ms ? 2 : 1); i++)
-        if (access_is_same_secret(slice_of(key->secret[i], key->secret_size[i]),
-                                  slice_from_text(login->secret)))
-            return key;
-    return NULL;
+    struct credential credential;
+    return key != NULL && access_has_secret(key, slice_from_text(login->secret), now_ms,
+                                            &credential)
+               ? key
+               : NULL;
+}
+
+struct credential
+access_login_credential(const struct access_key *key, const struct access_login *login)
+{
+    bool is_current = access_is_same_secret(
+        slice_of(key->secret[0], key->secret_size[0]), slice_from_text(login->secret));
+    return access_credential(key, is_current ? 0 : 1);
 }

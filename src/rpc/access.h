@@ -60,6 +60,7 @@ struct access_key {
     uint32_t
         number; /* See KEY_FIRST. KEY_NONE for the permissions of a queue password. */
     struct quotas quotas;
+    uint32_t generation; /* See record_access.generation. */
     /* The cluster time at which the previous secret, secret[1], expires. */
     uint64_t until_ms;
     char id[ACCESS_ID_BYTES];
@@ -73,6 +74,12 @@ struct access_keys {
     /* True if the keys may be stale, because this node has not caught up with a
      * leader. */
     bool may_be_old;
+    /* True if this node has been out of contact with the leader for so long that it accepts
+     * no access key. The set is then empty. */
+    bool is_suspended;
+    /* The time at which the first previous secret expires and the set must be replaced, or
+     * UINT64_MAX. */
+    uint64_t expires_ms;
     /* The keys sorted by number. The array is in the same allocation as the set. */
     const struct access_key **by_number;
     struct access_key keys[]; /* Sorted by id. */
@@ -97,6 +104,16 @@ const struct access_key *access_key_find(const struct access_keys *set,
 /* Returns the key with this number, borrowed from the set, or NULL. Takes logarithmic time. */
 const struct access_key *access_key_by_number(const struct access_keys *set,
                                               uint32_t number);
+/* Returns the access key of a credential, borrowed from the set. Returns NULL if the key was
+ * deleted or no longer has the credential's secret. */
+const struct access_key *access_key_of(const struct access_keys *set,
+                                       struct credential credential);
+/* Returns the credential of a client that has authenticated with key->secret[which]. */
+static inline struct credential
+access_credential(const struct access_key *key, unsigned which)
+{
+    return (struct credential){key->number, key->generation - which};
+}
 /* Returns the union of the permissions of all rules that match the queue name. */
 uint8_t access_permissions(const struct access_key *key, struct slice queue);
 
@@ -107,15 +124,27 @@ struct access_login {
 };
 
 #define ACCESS_LOGIN_REFUSAL "there is no access key with this id and secret"
+#define ACCESS_SUSPENDED_REFUSAL                                                       \
+    "this node is out of contact with the leader, so it accepts no access key: "       \
+    "use another node or this node's control socket"
 
 /* Parses "ID:SECRET". Returns false if either half is empty, too long or contains an
  * invalid character. */
 bool access_login_read(struct slice pair, struct access_login *ret_login) MUST_USE;
+/* Returns true if `secret` is a secret of the key that is valid at now_ms (UNIX time), and
+ * stores its credential in *ret_credential in that case. */
+bool access_has_secret(const struct access_key *key,
+                       struct slice secret,
+                       uint64_t now_ms,
+                       struct credential *ret_credential) MUST_USE;
 /* Returns the access key that `login` names, borrowed from the set, if the login's
  * secret is valid at now_ms (UNIX time). Otherwise returns NULL. */
 const struct access_key *access_log_in(const struct access_keys *set,
                                        const struct access_login *login,
                                        uint64_t now_ms);
+/* Returns the credential of a login that access_log_in() has accepted for `key`. */
+struct credential access_login_credential(const struct access_key *key,
+                                          const struct access_login *login);
 /* Compares two secrets in a time that does not reveal where they differ. An empty
  * secret never matches. */
 bool access_is_same_secret(struct slice a, struct slice b);
@@ -127,6 +156,9 @@ bool access_is_same_secret(struct slice a, struct slice b);
  * instead of consume. Only the core thread knows whether a name is such a queue, so the
  * protocol computes the result for both cases. */
 struct access_verdict {
+    /* The permissions that were checked. The leader repeats the check, because the key may
+     * change while the request waits. */
+    uint8_t needed;
     bool denies_queue;
     bool denies_dlq;
     /* If set and the queue is a subscription's dead-letter queue (NAME.dlq), a receive

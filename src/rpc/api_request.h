@@ -159,7 +159,8 @@ struct api_request {
     char queue[API_NAME_BYTES];
     uint32_t
         key; /* The number of the access key that signed the request, or KEY_NONE. */
-    struct actor actor; /* For the audit log. Operations on messages need no actor. */
+    struct actor actor;  /* For the audit log. Operations on messages need no actor. */
+    uint32_t generation; /* The generation of the secret that signed the request. */
     struct access_verdict verdict;
     struct client_identity identity; /* See api_has_identity(). */
 
@@ -247,6 +248,13 @@ api_has_identity(const struct api_request *api_request)
 {
     return api_request->operation == API_RECEIVE ||
            api_request->operation == API_EXTEND;
+}
+
+/* Returns the credential that signed the request. */
+static inline struct credential
+api_credential(const struct api_request *api_request)
+{
+    return (struct credential){api_request->key, api_request->generation};
 }
 
 /* Records the protocol and the access key that signed the request, for the audit log or in

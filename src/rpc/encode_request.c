@@ -67,6 +67,7 @@ code_identity(struct codec *c, struct client_identity *identity)
 static void
 code_verdict(struct codec *c, struct access_verdict *verdict)
 {
+    CODE(c, verdict->needed);
     CODE(c, verdict->denies_queue);
     CODE(c, verdict->denies_dlq);
     CODE(c, verdict->may_browse);
@@ -87,6 +88,7 @@ code_login(struct codec *c, struct login_fields *l)
     CODE_TEXT(c, l->link.name, l->link.name_size);
     code_actor(c, &l->link.actor);
     CODE(c, l->link.key);
+    CODE(c, l->link.generation);
     CODE(c, l->link.is_topic);
     CODE(c, l->link.may_create);
     CODE(c, l->link.is_presettled);
@@ -263,6 +265,7 @@ code_api(struct codec *c, struct api_request *api_request)
 {
     CODE(c, api_request->flags);
     CODE(c, api_request->key);
+    CODE(c, api_request->generation);
     CODE_TEXT(c, api_request->queue, api_request->queue_size);
     code_verdict(c, &api_request->verdict);
     if (api_has_identity(api_request))
@@ -311,8 +314,6 @@ code_attach(struct codec *c, struct reattach *a)
     CODE(c, s->frames_sent);
     CODE(c, s->bytes_sent);
     code_identity(c, &a->identity);
-    code_string(c, a->key.id, sizeof a->key.id);
-    code_string(c, a->key.secret, sizeof a->key.secret);
     for (uint32_t i = 0; i < a->sent_count; i++) {
         CODE_ID(c, a->sent[i].id);
         CODE_UP_TO(c, a->sent[i].number, s->delivered);

@@ -355,6 +355,8 @@ code_down(struct codec *c, struct rpc_msg *rpc)
         code_push(c, complete);
     } else if (rpc->kind == RPC_DRAINED) {
         CODE(c, ((struct drained *)complete)->drain);
+    } else if (rpc->kind == RPC_CLOSE) {
+        CODE(c, rpc->is_revoked);
     } else if (rpc->kind == RPC_REVOCATION) {
         struct revocation *revocation = complete;
         CODE_ID(c, revocation->id);

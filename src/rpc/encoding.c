@@ -86,8 +86,8 @@ code_login_token(struct codec *c, struct login_token *login_token)
 {
     CODE(c, login_token->queue);
     CODE(c, login_token->key);
+    CODE(c, login_token->generation);
     CODE(c, login_token->tenant);
-    CODE(c, login_token->login_fingerprint);
     CODE(c, login_token->producer);
     CODE(c, login_token->producer_generation);
 }

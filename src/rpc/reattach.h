@@ -45,7 +45,6 @@ struct sent_message {
 struct reattach {
     struct rpc_msg rpc; /* The kind is RPC_REATTACH. */
     struct reattach_state state;
-    struct access_login key; /* The access key that the client used, or empty. */
     struct client_identity identity; /* Only used for a consumer. */
     uint32_t sent_count;             /* At most REATTACH_SENT_MAX. */
     struct sent_message sent[];

@@ -56,7 +56,8 @@ enum rpc_kind {
     RPC_DRAINED,
     /* Checks that the client responds, and closes it otherwise. No fields. */
     RPC_PROBE,
-    RPC_CLOSE, /* Closes the connection without a message or close code. No fields. */
+    /* Closes the connection without a message or close code. See rpc_msg.is_revoked. */
+    RPC_CLOSE,
     /* From a gateway to the leader: */
     RPC_REATTACH, /* See struct reattach (rpc/reattach.h). */
 };
@@ -76,6 +77,8 @@ struct rpc_msg {
     struct list_node in_queue;
     uint64_t conn; /* The client id. */
     enum rpc_kind kind : 8;
+    /* For RPC_CLOSE, true if the client's credential no longer permits its activity. */
+    bool is_revoked;
     /* On the leader, the number by which the broker knows the gateway of the client's
      * node (broker/gateways.h). */
     uint16_t origin;
@@ -276,11 +279,13 @@ struct access_key;
 /* A holdfastctl command from a client with an admin login. */
 struct admin_remote {
     struct blob *request; /* The JSON object as received. */
-    /* The broker fills in the next three fields: the client's permissions, which the
-     * request owns, the client's identity for the audit log, and the name of the queue
-     * that it logged in to. */
+    /* The broker fills in the next five fields: the client's permissions, which the
+     * request owns, its credential, its identity for the audit log, and the number and name of the
+     * queue that it logged in to. */
     struct access_key *caller;
+    struct credential credential;
     struct actor actor;
+    uint32_t queue_number;
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
     /* The node that runs the command stores its output in the next two fields. The
      * output may contain passwords. */
@@ -341,9 +346,10 @@ struct link_fields {
     uint8_t name_size;
     char name[LIMIT_QUEUE_NAME_BYTES];
     struct actor actor;
-    uint32_t key;    /* The number of the client's access key, or KEY_ANONYMOUS. */
-    bool is_topic;   /* True if the client addressed the name as a topic. */
-    bool may_create; /* If set, the queue is created if it does not exist. */
+    uint32_t key;        /* The number of the client's access key, or KEY_ANONYMOUS. */
+    uint32_t generation; /* See struct credential. */
+    bool is_topic;       /* True if the client addressed the name as a topic. */
+    bool may_create;     /* If set, the queue is created if it does not exist. */
     /* If set, messages are removed when they are delivered, without an ack. */
     bool is_presettled;
     struct access_verdict verdict;
@@ -355,12 +361,10 @@ struct login_token {
     uint32_t queue;
     /* The number of the client's access key, KEY_ANONYMOUS, or KEY_NONE for a queue password. */
     uint32_t key;
+    uint32_t generation; /* See struct credential. */
     /* The tenant that the client is charged to. For a queue password, it is the key number of the
      * queue's owner, or else TENANT_OF_QUEUE plus the queue number. Otherwise it equals `key`. */
     uint64_t tenant;
-    /* The fingerprint of the queue password. 0 for a link or a login with an access
-     * key. */
-    uint64_t login_fingerprint;
     /* The number and generation of a publisher's producer (broker/producer.h). The
      * generation is 0 if the client has no producer. */
     uint64_t producer;

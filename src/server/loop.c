@@ -105,7 +105,7 @@ send_rpcs(struct node *n)
 }
 
 static void
-arm_timer(struct node *n, bool has_work)
+arm_timer(struct node *n, uint64_t wall_ms, bool has_work)
 {
     uint64_t now = node_now_ms();
     uint64_t at = replica_deadline(n->replica);
@@ -118,6 +118,8 @@ arm_timer(struct node *n, bool has_work)
         delay = 10;
     if (delay > 1000)
         delay = 1000;
+    if (n->keyring.keys->expires_ms - wall_ms < delay)
+        delay = n->keyring.keys->expires_ms - wall_ms;
     if (notify_deadline(&n->notify) < now + delay)
         delay =
             notify_deadline(&n->notify) > now ? notify_deadline(&n->notify) - now : 0;
@@ -134,9 +136,10 @@ watch(struct node *n)
 }
 
 /* Updates the keyring. The access keys count as possibly stale from the loss of a
- * leader until this node has applied the new leader's commit index. */
+ * leader until this node has applied the new leader's commit index. They are suspended
+ * while the gateway has no usable leader, because they may then have been revoked. */
 static void
-sync_keys(struct node *n)
+sync_keys(struct node *n, uint64_t wall_ms)
 {
     bool may_be_old = n->known_leader == 0;
     if (!may_be_old && n->keyring.keys->may_be_old) {
@@ -144,7 +147,9 @@ sync_keys(struct node *n)
         rlog_get_status(replica_rlog(n->replica), &log);
         may_be_old = log.applied_index < log.commit_index;
     }
-    keyring_sync(&n->keyring, replica_state(n->replica), may_be_old);
+    if (keyring_sync(&n->keyring, replica_state(n->replica), wall_ms, may_be_old,
+                     replica_is_isolated(n->replica)))
+        net_check_access(n->net);
 }
 
 static void
@@ -165,7 +170,7 @@ tick_cb(uv_prepare_t *prepare)
     watch(n);
     node_watch_members(n, now);
     node_sync_queue_cache(n);
-    sync_keys(n);
+    sync_keys(n, wall_ms);
     node_count_traffic(n, now);
     update_serving(n);
     node_watch_disk(n);
@@ -178,7 +183,7 @@ tick_cb(uv_prepare_t *prepare)
     endpoints_tick(n->endpoints, now);
     node_watch_start(n, now);
     node_shutdown_step(n, now);
-    arm_timer(n, has_work);
+    arm_timer(n, wall_ms, has_work);
 }
 
 static void

@@ -87,8 +87,7 @@ test("any permission declares an existing queue, and only admin creates a queue"
   assert.equal(existing.reason, missing.reason.replace("dumo", "demo"));
 
   ctl("key", "delete", "worker", "--yes");
-  refused(await declare(c, "queue", "work"), 107);
-  await c.closed;
+  await until(() => c.closeCode !== undefined);
 });
 
 test("a control connection requires an access key", async () => {

@@ -124,7 +124,7 @@ test("an access key logs in as an administrator with its own permissions, until 
   await expect(c, [[0, { cmd: "getcfg" }]]);
   await t.json("key delete reader --yes");
   await key("reader", "*:manage");
-  await expect(c, [[DENIED, { cmd: "getcfg" }], [DENIED, { cmd: "topic list" }]]);
+  assert.equal(await c.closed, 1006);
 });
 
 test("L4 a subscription's administrator cannot override the topic's owner or see other subscriptions", async () => {

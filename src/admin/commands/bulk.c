@@ -220,6 +220,7 @@ command_bulk_task(struct command *command, enum task_kind kind)
         return;
     struct task_spec spec = {
         .kind = kind,
+        .credential = command->grant.credential,
         .rate = (uint32_t)o->rate,
         .target = slice_from_text(o->to != NULL ? o->to : ""),
         .key = job->bulk.key,

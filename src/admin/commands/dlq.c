@@ -23,7 +23,10 @@ static void
 redrive_one_as_task(struct command *command, const struct queue *q, struct message *m)
 {
     struct broker *b = replica_broker(command->node->replica);
-    const struct task_spec spec = {.kind = TASK_REDRIVE, .max = 1, .only = m};
+    const struct task_spec spec = {.kind = TASK_REDRIVE,
+                                   .credential = command->grant.credential,
+                                   .max = 1,
+                                   .only = m};
     if (m->state != MESSAGE_WAITING)
         command_fail(command, EXIT_REFUSED,
                      "the message is not waiting in %s: check its state with 'msg "

@@ -4,7 +4,7 @@
  * After a rotation, the old password becomes
  * invalid when the record is applied, or later with --keep. Authenticated connections
  * stay open, so a rotation causes no outage. If a password has leaked, --close also
- * closes those connections. */
+ * ends those connections and their sessions and tasks. */
 #include "admin/args.h"
 #include "admin/commands/table.h"
 #include "auth/auth.h"
@@ -88,14 +88,14 @@ rotate(struct rotation *r)
     if (st == ST_OK && r->keep_secs > 0)
         r->set.keep_until_ms =
             broker_cluster_time_ms(replica_broker(n->replica)) + r->keep_secs * 1000ull;
-    if (st == ST_OK)
+    uint32_t closed = 0;
+    if (st == ST_OK && r->is_close)
+        st = broker_revoke_login(replica_broker(n->replica), slice_from_text(r->queue),
+                                 &r->set, &batch, &closed);
+    else if (st == ST_OK)
         st = broker_set_login(replica_broker(n->replica), slice_from_text(r->queue),
                               &r->set, &batch);
     if (st == ST_OK) {
-        uint32_t closed = 0;
-        if (r->is_close)
-            closed = broker_close_role(replica_broker(n->replica),
-                                       slice_from_text(r->queue), r->role, batch);
         describe(r, closed);
         command_wait_batch(command, batch);
     } else {

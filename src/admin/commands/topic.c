@@ -206,6 +206,7 @@ handle_replay_start(struct command *command)
     }
     struct task_spec spec = {
         .kind = o->is_dry_run ? TASK_DRY_REPLAY : TASK_REPLAY,
+        .credential = command->grant.credential,
         .rate = (uint32_t)o->rate,
         .key = slice_from_text(o->key != NULL ? o->key : ""),
     };

@@ -116,7 +116,6 @@ static void
 tick(struct stream *s)
 {
     struct amqp *a = s->state;
-    amqp_check_login(a);
     send_due(a);
     keep_alive(a);
     amqp_account(a);
@@ -242,7 +241,6 @@ parse(struct stream *s, uint8_t *data, size_t size)
     size_t used;
     a->received_ms = s->tick->now_ms;
     s->partial.continues = a->partial != NULL;
-    amqp_check_login(a);
     while (stream_may_request(s) &&
            (used = parse_one(a, slice_of(data + at, size - at))) > 0)
         at += used;
@@ -283,6 +281,8 @@ on_broker_event(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rp
         amqp_drained(a, link, CONTAINER_OF(rpc, struct drained, rpc)->drain);
     else if (rpc->kind == RPC_REVOCATION)
         amqp_revoke(a, link, &CONTAINER_OF(rpc, struct revocation, rpc)->id);
+    else if (rpc->kind == RPC_CLOSE && rpc->is_revoked)
+        amqp_link_fail(a, link, amqp_link_denial(link));
     else if (rpc->kind == RPC_CLOSE)
         amqp_link_fail(
             a, link,
@@ -366,6 +366,12 @@ close_state(struct stream *s)
 }
 
 static void
+check_access(struct stream *s)
+{
+    amqp_check_access(s->state);
+}
+
+static void
 end(struct stream *s, enum close_reason reason)
 {
     struct amqp *a = s->state;
@@ -405,6 +411,7 @@ amqp_protocol(void)
         .parse = parse,
         .deliver = deliver,
         .tick = tick,
+        .check_access = check_access,
         .end = end,
     };
     return &protocol;

@@ -178,41 +178,30 @@ read_our_end(const struct attach *attach, struct amqp_link *link)
     return read_address(address.data, link);
 }
 
-/* A permission check gives two results (struct access_verdict): one applies if the name
- * is an ordinary queue, and the other if it is a subscription's dead-letter queue. Only
- * the broker knows which kind of queue it is. An attached link therefore fails if
- * either result has become stricter since the link logged in. */
 struct amqp_error
-amqp_check_permission(const struct amqp *a, struct amqp_link *link)
+amqp_link_denial(const struct amqp_link *link)
 {
-    if (a->identity.id_size == 0)
-        return AMQP_NO_ERROR;
-    const struct access_key *key = access_key_find(
-        a->context->keys, slice_of(a->identity.id, a->identity.id_size));
-    uint8_t needed = link->is_producer ? ACCESS_PUBLISH : ACCESS_CONSUME;
-    struct access_verdict now;
-    if (key != NULL && access_check(key, slice_from_text(link->queue), needed, &now)) {
-        if (link->login == NULL)
-            link->verdict = now;
-        if (now.denies_queue <= link->verdict.denies_queue &&
-            now.denies_dlq <= link->verdict.denies_dlq)
-            return AMQP_NO_ERROR;
-    }
     return AMQP_ERROR_OF("unauthorized-access",
                          link->is_producer
                              ? "The access key may not publish to this queue."
                              : "The access key may not consume from this queue.");
 }
 
-/* Returns the number of the connection's access key, which the caller has just checked. */
-static uint32_t
-key_number(const struct amqp *a)
+/* Returns true if the connection is anonymous or its access key may permit the link. Only
+ * the broker knows whether the name is a subscription's dead-letter queue, so it gets the
+ * result for both cases in link->verdict. */
+static bool
+is_permitted(const struct amqp *a, struct amqp_link *link)
 {
     if (a->identity.id_size == 0)
-        return KEY_ANONYMOUS;
-    return access_key_find(a->context->keys,
-                           slice_of(a->identity.id, a->identity.id_size))
-        ->number;
+        return true;
+    amqp_renew_keys(a->context);
+    const struct access_key *key =
+        access_key_of(a->context->keys, a->identity.credential);
+    return key != NULL &&
+           access_check(key, slice_from_text(link->queue),
+                        link->is_producer ? ACCESS_PUBLISH : ACCESS_CONSUME,
+                        &link->verdict);
 }
 
 static void
@@ -231,7 +220,8 @@ send_broker_login(struct amqp *a, struct amqp_link *link, struct slice performat
     IDENTITY_SET(identity->access_key, slice_of(a->identity.id, a->identity.id_size));
     IDENTITY_SET(identity->name, slice_from_text(a->client_name));
     IDENTITY_SET(identity->library, slice_from_text(a->client_library));
-    fields->key = key_number(a);
+    fields->key = a->identity.id_size > 0 ? a->identity.credential.key : KEY_ANONYMOUS;
+    fields->generation = a->identity.credential.generation;
     fields->verdict = link->verdict;
     fields->is_topic = link->is_topic;
     fields->may_create = a->context->options.may_create;
@@ -282,8 +272,8 @@ amqp_on_attach(struct amqp *a,
     else
         link->max_message_bytes = attach.max_message_bytes;
     error = read_our_end(&attach, link);
-    if (error.condition == NULL)
-        error = amqp_check_permission(a, link);
+    if (error.condition == NULL && !is_permitted(a, link))
+        error = amqp_link_denial(link);
     if (error.condition == NULL)
         send_broker_login(a, link, performative->encoded);
     else

@@ -153,14 +153,7 @@ struct amqp_identity {
     /* The length of the access key id, or 0 for an anonymous client. */
     uint8_t id_size;
     char id[ACCESS_ID_BYTES];
-    /* True if the client authenticated with a secret, and false if it used a
-     * certificate. */
-    bool has_secret;
-    uint8_t secret_hash[32];
-    /* The version of the access keys at the last verification. */
-    uint64_t keys_version;
-    /* The monotonic time at which the secret expires, or UINT64_MAX. */
-    uint64_t until_ms;
+    struct credential credential; /* Valid if id_size is not 0. */
 };
 
 struct amqp {
@@ -206,7 +199,6 @@ struct amqp {
 struct amqp_thread_context {
     struct amqp_options options;
     struct access_keys *keys; /* The most recently fetched access keys, or NULL. */
-    uint64_t keys_version;    /* Incremented whenever keys changes. */
 };
 
 /* --- login.c --- */
@@ -217,10 +209,10 @@ void amqp_offer_mechanisms(struct amqp *a);
 /* Handles a SASL frame and sends the outcome. Closes the connection if authentication
  * fails. */
 void amqp_on_sasl(struct amqp *a, const struct amqp_value *performative);
-/* Closes the connection if its access key or secret is no longer valid, and detaches
- * the links that the key no longer permits. The call is cheap if no access key has
- * changed. */
-void amqp_check_login(struct amqp *a);
+/* Closes the connection if its access key or secret is no longer valid. */
+void amqp_check_access(struct amqp *a);
+/* Replaces t->keys with the node's current access keys. */
+void amqp_renew_keys(struct amqp_thread_context *t);
 
 /* --- session.c --- */
 
@@ -246,10 +238,8 @@ void amqp_on_attach(struct amqp *a,
 /* Completes or rejects an attach when the broker has replied to the link's login. */
 void
 amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct reply *reply);
-/* Returns AMQP_NO_ERROR if the connection is anonymous or its access key permits the
- * link. Otherwise returns an unauthorized-access error. Sets link->verdict if the link
- * has not logged in yet. */
-struct amqp_error amqp_check_permission(const struct amqp *a, struct amqp_link *link);
+/* Returns the error for a link that its access key does not permit. */
+struct amqp_error amqp_link_denial(const struct amqp_link *link);
 
 /* --- producer.c --- */
 

@@ -61,6 +61,9 @@ struct http_exchange {
     uint64_t random;
     void *state; /* The handler's per-thread state from state_new(). */
     struct http_response response;
+    /* The handler sets this when it has authenticated the request. The server closes the
+     * connection when the credential of its latest request is revoked. */
+    struct credential credential;
     /* Opaque bytes that the handler saves for build_response(). */
     struct bytes saved_state;
     /* The remaining fields are set by http_handler.step(). */

@@ -99,8 +99,10 @@ finish(struct stream *s, struct access_keys *keys, bool has_rest)
     s->pending_requests = !is_waiting ? 0 : has_rest ? LIMIT_PENDING_REQUESTS : 1;
     report_memory(s);
     s->due_ms = http_conn_deadline(c);
-    if (http_conn_has_ended(c) && s->ending == ENDING_NONE)
+    if (http_conn_has_ended(c) && s->ending == ENDING_NONE) {
+        s->is_revoked = http_conn_is_revoked(c);
         s->ending = ENDING_CLOSE_HANDSHAKE;
+    }
 }
 
 static void *
@@ -194,6 +196,16 @@ tick(struct stream *s)
 }
 
 static void
+check_access(struct stream *s)
+{
+    struct access_keys *keys;
+    struct http_io io = begin(s, &keys);
+    http_conn_check_access(s->state, &io);
+    /* Input stays paused if a pipelined request waits behind the current one. */
+    finish(s, keys, s->pending_requests > 1);
+}
+
+static void
 end(struct stream *s, enum close_reason reason)
 {
     switch (reason) {
@@ -225,6 +237,7 @@ http_protocol(void)
         .parse = parse,
         .deliver = deliver,
         .tick = tick,
+        .check_access = check_access,
         .end = end,
     };
     return &protocol;

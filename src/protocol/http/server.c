@@ -50,7 +50,10 @@ struct http_conn {
     bool is_head; /* True if the current request has the method HEAD. */
     /* True if the core thread may still have state for this connection. */
     bool needs_close_signal;
-    bool is_open; /* True once a streamed response has begun. */
+    bool is_revoked;
+    struct credential
+        credential; /* The credential of the latest authenticated request. */
+    bool is_open;   /* True once a streamed response has begun. */
     /* The delay before the handler's next step. The special value LIMIT_STREAM_STUCK_MS
      * means that the step runs as soon as the client has read its output, and the
      * connection times out if it does not. */
@@ -118,6 +121,7 @@ exchange_of(struct http_conn *c, const struct http_request *request, struct http
         .conn = c->closed.rpc.conn,
         .random = http_context_random(c->context),
         .state = c->handler == NO_HANDLER ? NULL : c->context->state[c->handler],
+        .credential = c->credential,
         .saved_state = c->saved_state,
     };
     c->saved_state = (struct bytes){0};
@@ -242,6 +246,7 @@ step_handler(struct http_conn *c,
 {
     c->delayed = NULL;
     q = c->context->handlers[c->handler]->step(x, q);
+    c->credential = x->credential;
     if (q == NULL) {
         c->framing.keeps_alive = c->framing.keeps_alive && !x->closes;
         reply_now(c, x, io);
@@ -290,10 +295,18 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
     }
     struct api_request *api_request = NULL;
     bool is_replied = reply_by_server(c->context, &x);
+    if (!is_replied && c->handler != NO_HANDLER && io->keys != NULL &&
+        io->keys->is_suspended) {
+        /* Clients retry after this status, but not after an error for an unknown key. */
+        bytes_fini(&x.saved_state);
+        refuse(c, request, 503, io);
+        return;
+    }
     if (!is_replied && c->handler != NO_HANDLER)
         api_request = c->context->handlers[c->handler]->build_request(&x);
     else if (!is_replied)
         http_response_plain(&x.response, 404);
+    c->credential = x.credential;
     if (api_request == NULL) {
         reply_now(c, &x, io);
         return;
@@ -303,6 +316,7 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
     c->saved_state = x.saved_state;
     if (api_has_identity(api_request))
         identify(&api_request->identity, request, io->peer_address);
+    api_request->generation = c->credential.generation;
     send_to_core(c, &api_request->rpc,
                  large_request_bytes(api_request, &c->saved_state), io);
 }
@@ -508,12 +522,27 @@ http_conn_end(struct http_conn *c, unsigned status, struct http_io *io)
     set_state(c, CONN_OVER, io);
 }
 
+/* Ends a connection whose credential is revoked. The handler of a stream gets one more step, in
+ * which it finds the key invalid and completes the response. A partly received request may use
+ * another credential, so it gets a status after which clients retry. */
+static void
+end_revoked(struct http_conn *c, struct http_io *io)
+{
+    if (c->state == CONN_DELAYED && c->is_open) {
+        struct http_exchange x = exchange_of(c, NULL, io);
+        step_handler(c, &x, c->delayed, io);
+    }
+    http_conn_end(c, 503, io);
+}
+
 void
 http_conn_deliver(struct http_conn *c, struct rpc_msg *rpc, struct http_io *io)
 {
     if (rpc->kind == RPC_ADMIN_REQUEST && c->state == CONN_WAITING) {
         struct http_exchange x = exchange_of(c, NULL, io);
         step_handler(c, &x, CONTAINER_OF(rpc, struct admin_request, rpc), io);
+        if (c->is_revoked)
+            end_revoked(c, io);
         return;
     }
     if (rpc->kind == RPC_API_REQUEST && c->state == CONN_WAITING) {
@@ -522,9 +551,32 @@ http_conn_deliver(struct http_conn *c, struct rpc_msg *rpc, struct http_io *io)
             &x, (struct api_request *)(void *)rpc);
         reply_now(c, &x, io);
     } else if (rpc->kind == RPC_CLOSE) {
-        http_conn_end(c, 503, io);
+        c->is_revoked = c->is_revoked || rpc->is_revoked;
+        http_conn_end(c, rpc->is_revoked ? 403 : 503, io);
     }
     rpc_free(rpc);
+}
+
+void
+http_conn_check_access(struct http_conn *c, struct http_io *io)
+{
+    if (c->credential.key == KEY_NONE)
+        return;
+    if (access_key_of(io->keys, c->credential) == NULL) {
+        c->is_revoked = true;
+        c->framing.keeps_alive = false;
+        if (c->state != CONN_WAITING)
+            end_revoked(c, io);
+    } else if (c->state == CONN_DELAYED && c->is_open &&
+               !http_conn_wants_output_space(c)) {
+        c->delay_ms = 0; /* The stream's next step checks the key's permissions. */
+    }
+}
+
+bool
+http_conn_is_revoked(const struct http_conn *c)
+{
+    return c->is_revoked;
 }
 
 void

@@ -46,8 +46,14 @@ struct http_conn *http_conn_new(struct http_context *context,
  * been sent. */
 size_t http_conn_parse(struct http_conn *c, struct slice data, struct http_io *io);
 /* Handles a completed request from the core thread, or RPC_CLOSE, which ends the
- * connection with status 503. Takes ownership of rpc. */
+ * connection with status 503, or with 403 after a revocation. Takes ownership of rpc. */
 void http_conn_deliver(struct http_conn *c, struct rpc_msg *rpc, struct http_io *io);
+/* Checks the credential of the connection's latest request against io->keys, and ends the
+ * connection if it is no longer valid. A request that is with the core thread gets its
+ * response first, because it may be the very command that rotates the key. */
+void http_conn_check_access(struct http_conn *c, struct http_io *io);
+/* Returns true if the connection's credential was revoked. */
+bool http_conn_is_revoked(const struct http_conn *c);
 /* Returns true if an exchange is waiting for a reply or for its next step. */
 bool http_conn_is_waiting(const struct http_conn *c);
 /* Returns true if a handler has ever sent one of this connection's requests to the core

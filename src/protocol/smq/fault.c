@@ -65,6 +65,7 @@ smq_fault_of(uint16_t failure)
         snprintf(fault.text, sizeof(fault.text),
                  "The MessageBody is longer than the queue's MaximumMessageSize.");
         break;
+    case FAILURE_DENIED:
     case FAILURE_DLQ_PERMISSION:
         fault.code = SMQ_DENIED;
         break;

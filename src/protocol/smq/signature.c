@@ -109,15 +109,15 @@ put_text_to_sign(const struct http_request *r, struct slice date, struct bytes *
 }
 
 /* Returns true if the signature matches the key's current secret or its unexpired
- * previous secret. */
+ * previous secret. In that case, stores the secret's credential in *ret_credential. */
 static bool
 is_signed(struct hasher *hasher,
           const struct access_key *key,
           uint64_t now_ms,
           struct slice text,
-          struct slice signature)
+          struct slice signature,
+          struct credential *ret_credential)
 {
-    bool matches = false;
     for (unsigned i = 0; i < 2; i++) {
         uint8_t hash[SHA1_BYTES];
         uint8_t expected[SIGNATURE_BYTES];
@@ -126,11 +126,13 @@ is_signed(struct hasher *hasher,
         hash_hmac_sha1(hasher, slice_of(key->secret[i], key->secret_size[i]), text,
                        hash);
         base64_encode(slice_of(hash, sizeof(hash)), expected);
-        matches =
-            matches || (signature.size == SIGNATURE_BYTES &&
-                        CRYPTO_memcmp(signature.data, expected, SIGNATURE_BYTES) == 0);
+        if (signature.size == SIGNATURE_BYTES &&
+            CRYPTO_memcmp(signature.data, expected, SIGNATURE_BYTES) == 0) {
+            *ret_credential = access_credential(key, i);
+            return true;
+        }
     }
-    return matches;
+    return false;
 }
 
 /* Returns true if value is the Content-MD5 of body. Clients send the base64 of either
@@ -151,7 +153,7 @@ is_digest_of(struct hasher *hasher, struct slice value, struct slice body)
 }
 
 enum smq_code
-smq_signature_check(const struct http_exchange *x,
+smq_signature_check(struct http_exchange *x,
                     struct hasher *hasher,
                     struct bytes *text,
                     const struct access_key **ret_key)
@@ -179,7 +181,7 @@ smq_signature_check(const struct http_exchange *x,
     bytes_clear(text);
     put_text_to_sign(r, date, text);
     if (!is_signed(hasher, key, x->now_ms, slice_of(text->data, text->size),
-                   a.signature))
+                   a.signature, &x->credential))
         return SMQ_SIGNATURE;
     struct slice digest = http_header(r, "content-md5");
     if (digest.size > 0 && !is_digest_of(hasher, digest, r->body))

@@ -9,8 +9,8 @@
 /* Verifies the Authorization and Date headers, the signature and Content-MD5, in
  * that order. Returns the first error, or SMQ_NONE on success. text is scratch space
  * and is overwritten. On success, *ret_key is the signer's access key, borrowed from
- * x->keys. */
-enum smq_code smq_signature_check(const struct http_exchange *x,
+ * x->keys, and x->credential is set. */
+enum smq_code smq_signature_check(struct http_exchange *x,
                                   struct hasher *hasher,
                                   struct bytes *text,
                                   const struct access_key **ret_key) MUST_USE;

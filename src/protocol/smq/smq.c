@@ -220,7 +220,6 @@ build_api_request(struct smq_request_state *a, struct smq_saved *saved)
     if (a->fault.code != SMQ_NONE)
         return NULL;
     struct api_request *api_request = operations[a->operation].request(a);
-    api_request_set_actor(api_request, a->key, VIA_SMQ);
     saved->operation = (uint8_t)a->operation;
     saved->is_batch = a->is_batch;
     if (api_request == NULL && a->fault.code != SMQ_NONE && a->fault.code != SMQ_XML &&
@@ -230,6 +229,7 @@ build_api_request(struct smq_request_state *a, struct smq_saved *saved)
         a->fault.code = SMQ_INTERNAL; /* Out of memory. */
     if (api_request != NULL)
         api_request->verdict = a->verdict;
+    api_request_set_actor(api_request, a->key, VIA_SMQ);
     return api_request;
 }
 

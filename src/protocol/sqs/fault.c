@@ -141,6 +141,7 @@ fault_of_code(uint16_t code)
     case FAILURE_DAY_LIMIT:
     case FAILURE_QUOTA_QUEUES:
         return sqs_refuse(FAULT_OVER_LIMIT, failure_text(code));
+    case FAILURE_DENIED:
     case FAILURE_DLQ_PERMISSION:
         return sqs_refuse(FAULT_DENIED, failure_text(code));
     case FAILURE_LABELS:

@@ -322,7 +322,8 @@ signature_check(struct signature_checker *c,
         if (secret.size == 0 || (i == 1 && x->now_ms >= key->until_ms) ||
             !is_signed_with(c, &claim, secret, to_sign))
             continue;
-        *ret_signer = (struct signer){key, claim.scope[2]};
+        *ret_signer =
+            (struct signer){key, claim.scope[2], access_credential(key, (unsigned)i)};
         return sqs_no_error();
     }
     return sqs_refuse(FAULT_SIGNATURE, NULL);

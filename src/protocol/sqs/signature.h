@@ -44,6 +44,7 @@ struct signer {
     /* The region that the client signed with. It points into the request or into the
      * checker's buffer, and is valid until the next signature is checked. */
     struct slice region;
+    struct credential credential;
 };
 
 /* Initializes a checker. Aborts if out of memory. hasher must outlive the checker. */

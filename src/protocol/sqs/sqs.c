@@ -359,6 +359,8 @@ request_action(struct request_state *a, bool is_xml)
     struct sqs_error error =
         signature_check(&a->thread_context->signatures, a->x, &a->signer);
     if (error.fault == FAULT_NONE)
+        a->x->credential = a->signer.credential;
+    if (error.fault == FAULT_NONE)
         error = is_xml ? input_read_form(a->in, a->x->request)
                        : input_read_json(a->in, a->x->request);
     if (error.fault == FAULT_NONE)

@@ -95,6 +95,19 @@ check_key(struct stream *s)
     access_keys_put(keys);
 }
 
+void
+control_conn_check_access(struct stream *s)
+{
+    const struct websocket_thread_context *context = s->thread_context;
+    const struct websocket_control_options *o = &context->options.control;
+    struct access_keys *keys = o->keys_cb(o->context);
+    if (access_log_in(keys, &control_of(s)->login, o->wall_ms_cb(o->context)) == NULL) {
+        s->is_revoked = true;
+        s->ending = ENDING_SILENT;
+    }
+    access_keys_put(keys);
+}
+
 /* Reads the access key from p->object and adds any failure to *code. */
 static void
 read_key(struct request_parser *p, struct access_login *ret_login, uint16_t *code)

@@ -27,5 +27,7 @@ void control_conn_request(struct stream *s, const struct ws_event *e);
 void control_conn_deliver(struct stream *s, struct rpc_msg *rpc);
 /* Retries a login or a command, or closes an idle connection. Sets s->due_ms. */
 void control_conn_tick(struct stream *s);
+/* Closes a logged-in control connection if its access key or secret is no longer valid. */
+void control_conn_check_access(struct stream *s);
 
 #endif

@@ -232,6 +232,7 @@ websocket_deliver(struct stream *s, struct rpc_msg *rpc)
         websocket_put(s, WS_PING, slice_of(NULL, 0));
         break;
     case RPC_CLOSE:
+        s->is_revoked = rpc->is_revoked;
         s->ending = ENDING_SILENT;
         break;
     case RPC_ADMIN_REQUEST:

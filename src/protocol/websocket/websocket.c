@@ -314,6 +314,15 @@ tick(struct stream *s)
         now_ms + (silent_ms < PING_IDLE_MS ? PING_IDLE_MS - silent_ms : PING_IDLE_MS);
 }
 
+/* The broker checks the credentials of all other WebSocket connections. */
+static void
+check_access(struct stream *s)
+{
+    const struct websocket *ws = s->state;
+    if (ws->control != NULL && ws->phase == WEBSOCKET_OPEN)
+        control_conn_check_access(s);
+}
+
 /* Rejects an incomplete login request with FAILURE_NO_MEMORY. */
 static void
 refuse_login(struct stream *s)
@@ -357,6 +366,7 @@ websocket_protocol(void)
         .parse = parse,
         .deliver = websocket_deliver,
         .tick = tick,
+        .check_access = check_access,
         .end = end,
     };
     return &protocol;

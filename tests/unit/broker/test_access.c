@@ -2,6 +2,7 @@
 #include "broker/access.h"
 
 #include "broker/operate.h"
+#include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/world.h"
 
@@ -164,7 +165,7 @@ START_TEST(a_key_is_created_changed_and_deleted_on_every_node)
     ck_assert_int_eq(set_key(&w, "a", "two", "x*:publish"), ST_OK);
     ck_assert_int_eq(set_key(&w, "b", "three", "*:inspect"), ST_OK);
     world_commit(&w);
-    struct access_keys *set = access_keys_of(w.other);
+    struct access_keys *set = access_keys_of(w.other, 0);
     ck_assert_uint_eq(set->count, 2);
     const struct access_key *key = access_key_find(set, slice_from_text("b"));
     ck_assert(slice_equal(slice_of(key->secret[0], key->secret_size[0]),
@@ -216,8 +217,13 @@ START_TEST(a_client_is_closed_when_its_key_loses_the_permission_of_its_role)
     log_in_with_key(&w, PUBLISHER, ROLE_PUBLISHER);
     log_in_with_key(&w, SUBSCRIBER, ROLE_SUBSCRIBER);
     /* Rotating a queue password with --close does not affect access keys. */
-    ck_assert_uint_eq(
-        broker_close_role(w.b, slice_from_text("demo"), ROLE_PUBLISHER, 0), 0);
+    const struct record_login_set set = {.role = ROLE_PUBLISHER};
+    uint64_t batch;
+    uint32_t closed;
+    ck_assert_int_eq(
+        broker_revoke_login(w.b, slice_from_text("demo"), &set, &batch, &closed),
+        ST_OK);
+    ck_assert_uint_eq(closed, 0);
     ck_assert_int_eq(set_key(&w, "k", "s", "d*:publish,consume"), ST_OK);
     ck_assert_uint_eq(closed_conns(&w), 0);
     ck_assert_int_eq(set_key(&w, "k", "s", "demo:publish other:consume"), ST_OK);
@@ -227,6 +233,111 @@ START_TEST(a_client_is_closed_when_its_key_loses_the_permission_of_its_role)
     ck_assert_uint_eq(closed_conns(&w), 1u << PUBLISHER);
     ck_assert_ptr_null(world_check(&w));
     world_fini(&w);
+}
+END_TEST
+
+/* Returns a receive request as a network thread builds it, with the current secret of the key "k". */
+static struct api_request *
+signed_receive(const struct world *w, uint64_t conn)
+{
+    const struct record_access *key =
+        &access_find(w->state, slice_from_text("k"))->fields;
+    struct api_request *request = demo_request(API_RECEIVE, conn, API_ENTRIES);
+    request->key = key->number;
+    request->generation = key->generation;
+    request->verdict.needed = ACCESS_CONSUME;
+    request->has_lease = true;
+    request->lease_secs = 43200;
+    return request;
+}
+
+static unsigned
+code_of(struct api_request *reply)
+{
+    ck_assert_ptr_nonnull(reply);
+    unsigned code = reply->code;
+    rpc_free(&reply->rpc);
+    return code;
+}
+
+/* Changes the key "k" in one of the ways that take away its permission to consume. */
+static void
+revoke_consumer(struct world *w, int way)
+{
+    uint64_t batch;
+    if (way <= 1)
+        ck_assert_int_eq(broker_delete_access(w->b, slice_from_text("k"), &batch),
+                         ST_OK);
+    if (way >= 1)
+        ck_assert_int_eq(set_key(w, "k", way == 2 ? "new" : "s",
+                                 way == 3 ? "demo:publish" : "demo:consume"),
+                         ST_OK);
+}
+
+START_TEST(a_request_that_was_signed_before_a_revocation_is_rejected)
+{
+    struct world w;
+    fixture_begin(&w);
+    ck_assert_int_eq(set_key(&w, "k", "s", "demo:consume"), ST_OK);
+    struct api_request *waiting = signed_receive(&w, 5);
+    struct request *link = world_request(RPC_LOGIN, rpc_client_id(6, 1));
+    link->login->role = ROLE_SUBSCRIBER;
+    link->login->link = (struct link_fields){.name = "demo",
+                                             .name_size = 4,
+                                             .key = waiting->key,
+                                             .generation = waiting->generation};
+    revoke_consumer(&w, _i);
+    ck_assert_uint_eq(code_of(execute(&w, waiting)), FAILURE_DENIED);
+    world_send(&w, link);
+    ck_assert_uint_eq(broker_logged_in(world_queue(&w), ROLE_SUBSCRIBER), 0);
+    world_commit(&w);
+    world_drain(&w);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_new_leader_ends_the_remaining_leases_of_a_revoked_key)
+{
+    enum { LEASES = 80 * API_ENTRIES };
+    struct world w;
+    fixture_begin(&w);
+    ck_assert_int_eq(set_key(&w, "k", "s", "demo:consume"), ST_OK);
+    send_many(&w, LEASES + API_ENTRIES);
+    (void)receive(&w); /* This lease belongs to no key. */
+    for (int i = 0; i < LEASES / API_ENTRIES; i++)
+        ck_assert_uint_eq(code_of(execute(&w, signed_receive(&w, 5))), 0);
+    ck_assert_uint_eq(world_queue(&w)->leased.count, LEASES + 1);
+    revoke_consumer(&w, 0);
+    world_commit(&w);
+    /* One iteration ends only a limited number of leases. */
+    ck_assert_uint_gt(world_queue(&w)->leased.count, 1);
+    world_fail_over(&w);
+    world_tick(&w, 1);
+    world_commit(&w);
+    ck_assert_uint_eq(world_queue(&w)->leased.count, 1);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, LEASES + API_ENTRIES);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_password_that_is_revoked_during_its_check_is_rejected)
+{
+    const struct record_login_set set = {.role = ROLE_PUBLISHER};
+    struct world w;
+    struct verify verify;
+    uint64_t batch;
+    uint32_t closed;
+    fixture_begin(&w);
+    world_send(&w, world_login(&w, 9, ROLE_PUBLISHER));
+    ck_assert(broker_take_verify(w.b, &verify));
+    ck_assert_int_eq(
+        broker_revoke_login(w.b, slice_from_text("demo"), &set, &batch, &closed),
+        ST_OK);
+    broker_verified(w.b, verify.conn, true);
+    ck_assert_uint_eq(broker_logged_in(world_queue(&w), ROLE_PUBLISHER), 0);
+    world_commit(&w);
+    world_drain(&w);
+    fixture_end(&w);
 }
 END_TEST
 
@@ -259,6 +370,10 @@ suite_access(void)
     tcase_add_test(tcase, a_key_is_created_changed_and_deleted_on_every_node);
     tcase_add_test(tcase,
                    a_client_is_closed_when_its_key_loses_the_permission_of_its_role);
+    tcase_add_loop_test(
+        tcase, a_request_that_was_signed_before_a_revocation_is_rejected, 0, 4);
+    tcase_add_test(tcase, a_new_leader_ends_the_remaining_leases_of_a_revoked_key);
+    tcase_add_test(tcase, a_password_that_is_revoked_during_its_check_is_rejected);
     tcase_add_test(tcase, the_number_of_keys_is_limited);
     suite_add_tcase(suite, tcase);
     return suite;

@@ -78,7 +78,7 @@ fill_publish(struct publish_fields *p)
         slice_from_text("{\"a\":\"b\"}"),
         slice_from_text("dedup"),
         {slice_from_text("kind"), slice_from_text("some/path")}};
-    p->fields = (struct message_fields){1, 2, 3, 4, 5, 6, 0, 0, 3, 2, 16, 1, 1, 7};
+    p->fields = (struct message_fields){1, 0, 2, 3, 4, 5, 6, 0, 0, 3, 2, 16, 1, 1, 7};
     ck_assert(publish_set_parts(p, &parts) && p->kind_size > 0 && p->path_size > 0);
     p->has_bad_labels = p->uses_default_durability = p->uses_default_delay = true;
     p->counted_bytes = 400;
@@ -108,7 +108,8 @@ expect_body(struct publish_fields *original, struct publish_fields *decoded)
 START_TEST(a_login_round_trips)
 {
     static const struct login_fields sample = {
-        .link = {4, "name", ACTOR, 7, true, true, true, {true, true, true}},
+        .link =
+            {4, "name", ACTOR, 7, 8, true, true, true, {ACCESS_ANY, true, true, true}},
         .identity = {VIA_COUNT - 1, "[::1]:2", "name", "library/1", "key"},
         .queue = UINT32_MAX,
         .source = {6, 1, 2, 3, 4, 5, 6, 7, 8},
@@ -310,7 +311,8 @@ START_TEST(an_api_request_of_any_operation_round_trips)
         api_request_new(operation, CONN, slice_from_text("demo"), entries);
     struct api_request plain[2];
     api_request->flags = API_ACCEPTS_OVERDUE | API_RENEWS | API_IS_ATOMIC;
-    api_request->verdict = (struct access_verdict){true, true, true};
+    api_request->verdict = (struct access_verdict){ACCESS_ANY, true, true, true};
+    api_request->generation = 9;
     if (operation >= API_QUEUE_CREATE) {
         fill_queue_fields(api_request);
     } else if (operation == API_RECEIVE || operation == API_PEEK) {
@@ -353,8 +355,6 @@ START_TEST(a_reattach_round_trips)
     a->rpc.kind = RPC_REATTACH;
     memcpy(&a->state, &sample, sizeof sample);
     memset(a->identity.name, 'n', IDENTITY_NAME_BYTES);
-    memset(a->key.id, 'i', ACCESS_ID_BYTES);
-    memset(a->key.secret, 's', ACCESS_SECRET_BYTES);
     a->sent[a->sent_count++] = (struct sent_message){ID(6), 49};
     a->sent[a->sent_count++] = (struct sent_message){ID(7), 50};
     struct reattach *decoded = round_trip(&a->rpc);

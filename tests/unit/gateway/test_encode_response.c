@@ -10,7 +10,7 @@
 #define BODY "body, key, attributes, envelope"
 
 static const struct uuid id = {.b = {1, 2, 3, 4, 5, 6, 0x77, 8, 0x89, [15] = 16}};
-static const struct message_fields fields = {1, 2, 3, 4,  6, 5, 12,
+static const struct message_fields fields = {1, 0, 2, 3,  4, 6, 5, 12,
                                              5, 3, 2, 16, 1, 1, 8};
 static const struct dead_letter_info dead_letter = {"attempts", 17, 18};
 
@@ -161,13 +161,16 @@ START_TEST(an_id_reply_of_any_kind_round_trips)
     if (_i == RPC_SETTLE)
         r->settle.id = id;
     if (_i == RPC_LOGIN)
-        r->login->login_token = (struct login_token){3, 1, 2, UINT64_MAX, 5, 6};
+        r->login->login_token = (struct login_token){.queue = 3,
+                                                     .generation = UINT32_MAX,
+                                                     .producer = 5,
+                                                     .producer_generation = 6};
     struct request *decoded = reply_to(r);
     ck_assert(_i != RPC_LOGIN ||
               (decoded->login->login_token.queue == 3 &&
                decoded->login->login_token.producer == 5 &&
                decoded->login->login_token.producer_generation == 6 &&
-               decoded->login->login_token.login_fingerprint == UINT64_MAX));
+               decoded->login->login_token.generation == UINT32_MAX));
     ck_assert_mem_eq(&r->reply.id, &id, sizeof id);
     expect_reply(decoded, r);
 }
@@ -362,6 +365,7 @@ START_TEST(queue_and_task_descriptions_round_trip)
                                                 TASK_FAILED,
                                                 2,
                                                 3,
+                                                {0, 0},
                                                 4,
                                                 5,
                                                 6,

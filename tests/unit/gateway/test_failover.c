@@ -2,6 +2,7 @@
  * becomes the leader, and in the other run, the other follower does. Client 9 publishes
  * on the other follower. */
 #include "broker/events.h"
+#include "broker/operate.h"
 #include "suites.h"
 #include "tests/unit/gateway/rig.h"
 
@@ -290,15 +291,20 @@ START_TEST(a_multi_step_purge_is_not_repeated)
 }
 END_TEST
 
-START_TEST(a_client_with_an_old_password_is_not_reattached)
+START_TEST(a_client_with_a_revoked_password_is_not_reattached)
 {
-    const struct record_login_set set = {.role = ROLE_SUBSCRIBER, .login.salt = {7}};
+    const struct record_login_set set = {.role = ROLE_ADMIN, .login.salt = {7}};
+    const struct record_login_set kept = {.role = ROLE_PUBLISHER, .login.salt = {7}};
+    struct broker *b = replica_broker(rig_replica(OLD));
     uint64_t batch;
-    rig_log_in(HOME, 1, ROLE_SUBSCRIBER);
+    uint32_t closed;
+    rig_log_in(HOME, 1, ROLE_ADMIN);
     rig_log_in(HOME, 2, ROLE_PUBLISHER);
     lose_replies();
-    ck_assert_int_eq(broker_set_login(replica_broker(rig_replica(OLD)),
-                                      slice_from_text("demo"), &set, &batch),
+    ck_assert_int_eq(
+        broker_revoke_login(b, slice_from_text("demo"), &set, &batch, &closed), ST_OK);
+    /* A rotation without --close keeps the connections, also in a failover. */
+    ck_assert_int_eq(broker_set_login(b, slice_from_text("demo"), &kept, &batch),
                      ST_OK);
     rig_fail_over(NEXT);
     expect_reported(HOME, "1:close");
@@ -435,7 +441,7 @@ failover_suite(void)
         a_long_poll_gets_its_logged_lease_or_keeps_waiting,
         a_retry_does_not_extend_a_long_poll,
         a_multi_step_purge_is_not_repeated,
-        a_client_with_an_old_password_is_not_reattached,
+        a_client_with_a_revoked_password_is_not_reattached,
         a_listener_gets_a_missed_notification,
         a_client_whose_command_may_have_run_is_closed,
         the_clients_of_a_partitioned_leader_stay_connected,

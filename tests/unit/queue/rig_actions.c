@@ -173,6 +173,7 @@ act_lease(struct rig *rig, struct queue *q)
         .id = m->id,
         .lease = m->delivery.lease + (is_new || rig_random(rig, 2) == 0),
         .until_ms = rig->now_ms + rig_random(rig, 200),
+        .credential = {(uint32_t)rig->now_ms % 5, 1},
     };
     if (m->fields.durability > 0)
         rig_log(rig, &record);
@@ -324,8 +325,9 @@ act_session(struct rig *rig, struct queue *q)
     } else if (choice == 1 && x->is_saved) {
         record.type = RECORD_SESSION_RESUME;
         record.session.id = rig_id(rig);
+        record.session.credential = (struct credential){(uint32_t)rig->now_ms % 5, 1};
         rig_log(rig, &record);
-        session_resume(rig->a, x, &record.session.id, record.session.capacity);
+        session_resume(rig->a, x, &record.session);
         if (rig_random(rig, 2) == 0)
             session_forget_prev(x);
     } else if (choice == 2) {

@@ -152,7 +152,7 @@ START_TEST(a_session_is_found_by_both_its_ids_until_one_is_forgotten)
     struct uuid second = rig_id(&rig);
     session_save(rig.a, x, 5);
     ck_assert_uint_eq(q->counts.saved_sessions, 1);
-    session_resume(rig.a, x, &second, 4);
+    session_resume(rig.a, x, &(struct record_session){.id = second, .capacity = 4});
     ck_assert_uint_eq(q->counts.saved_sessions, 0);
     ck_assert_uint_eq(x->capacity, 4);
     ck_assert_ptr_eq(queue_session(q, &first), x);

@@ -81,8 +81,8 @@ static void
 lease(struct queue *q, const struct uuid *id)
 {
     struct record record = {.type = RECORD_LEASE, .queue = q->number};
-    record.lease = (struct record_lease){*id, queue_message(q, id)->delivery.lease + 1,
-                                         rig.now_ms + 1000000};
+    record.lease = (struct record_lease){
+        *id, queue_message(q, id)->delivery.lease + 1, rig.now_ms + 1000000, {2, 1}};
     rig_apply(&rig, &record);
 }
 

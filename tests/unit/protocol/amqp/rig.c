@@ -3,6 +3,7 @@
 #include "tests/unit/protocol/amqp/rig.h"
 
 #include "base/mem.h"
+#include "broker/access.h"
 #include "broker/operate.h"
 #include "tests/unit/gateway/round_trip.h"
 
@@ -41,22 +42,30 @@ log_out(struct stream *s, struct login *login)
     mail_list_add(&s->tick->to_core, &login->account.rpc.mail);
 }
 
+/* Gives the protocol the broker's current access keys, as the node does after a change. */
+static void
+sync_keys(struct rig *r)
+{
+    access_keys_put(r->keys);
+    r->keys = access_keys_of(r->world.state, r->world.wall_ms);
+    if (r->sockets.stream.state != NULL && r->sockets.stream.ending == ENDING_NONE)
+        amqp_protocol()->check_access(&r->sockets.stream);
+}
+
 void
 rig_set_key(struct rig *r, const char *secret, const char *old, const char *rules)
 {
-    const char *error;
-    access_keys_put(r->keys);
-    r->keys = access_keys_new(1);
-    struct access_key *key = &r->keys->keys[0];
-    *key = (struct access_key){
-        .id = "id",
-        .id_size = 2,
-        .secret_size = {(uint8_t)strlen(secret), (uint8_t)strlen(old)},
-        .until_ms = r->world.wall_ms + 60000};
-    memcpy(key->secret[0], secret, strlen(secret));
-    memcpy(key->secret[1], old, strlen(old));
-    enum status status = access_rules_parse(slice_from_text(rules), key, &error);
+    const struct record_access key = {
+        .id = slice_from_text("id"),
+        .secrets = {slice_from_text(secret), slice_from_text(old)},
+        .until_ms = old[0] != '\0' ? r->world.wall_ms + 60000 : 0,
+        .rules = slice_from_text(rules),
+    };
+    uint64_t batch;
+    enum status status = broker_set_access(r->world.b, &key, &batch);
     assert(status == ST_OK);
+    world_commit(&r->world);
+    sync_keys(r);
 }
 
 void
@@ -131,6 +140,8 @@ rig_step(struct rig *r)
 {
     struct stream *s = &r->sockets.stream;
     size_t received = r->received.size;
+    if (r->world.wall_ms >= r->keys->expires_ms)
+        sync_keys(r);
     bool has_passed = pass_to_broker(r);
     has_passed = pass_to_protocol(r) || has_passed;
     if (sockets_feed(&r->sockets, slice_of(NULL, 0)) &&

@@ -80,8 +80,10 @@ START_TEST(D6_dead_letter_receiver_is_detached_without_manage_permission)
         "OPEN('c'); BEGIN(_ 0 9 9); ATTACH('r' 1 yes _ _ SOURCE('queues/cms.dlq'))");
     EXPECT("OPEN(*); BEGIN(*); ATTACH(*)");
     rig_set_key(&rig, "secret", "", "*:consume cms:inspect");
+    EXPECT("DETACH(1 yes amqp:unauthorized-access)");
+    rig_wait(&rig, 1);
     send_frames("ATTACH('q' 2 yes _ _ SOURCE('queues/cms.dlq'))");
-    EXPECT("DETACH(1 yes amqp:unauth*); ATTACH(*); DETACH(2 yes amqp:unauth*)");
+    EXPECT("ATTACH(*); DETACH(2 yes amqp:unauth*)");
 }
 END_TEST
 
@@ -93,13 +95,12 @@ START_TEST(access_key_changes_apply_to_open_connections)
     send_frames("OPEN('c'); BEGIN(_ 0 9 9); " SENDER "; " RECEIVER);
     receive_frames();
     rig_set_key(&rig, "new", "secret", "de*:publish");
+    EXPECT("DETACH(1 yes amqp:unauthorized-access)");
     send_frames("ATTACH('t' 2 no _ _ _ TARGET('queues/other'))");
-    EXPECT("DETACH(1 yes amqp:unauthorized-access); ATTACH(*); DETACH(2 yes "
-           "amqp:unauth*)");
+    EXPECT("ATTACH(*); DETACH(2 yes amqp:unauth*)");
     send_frames("TRANSFER(0 0) DATA<a>");
     EXPECT("DISPOSITION(* ACCEPTED())");
     rig_wait(&rig, 60000);
-    send_frames("TRANSFER(0 1) DATA<b>");
     EXPECT("CLOSE(amqp:unauthorized-access)");
     ck_assert_uint_eq(demo()->counts.messages, 1);
 }
