@@ -83,6 +83,7 @@ fail(struct http_exchange *x, unsigned status, const char *reason)
     json_put_u64(&w, "exit",
                  status == 401 || status == 403 ? EXIT_DENIED
                  : status == 503                ? EXIT_NO_LEADER
+                 : status == 429                ? EXIT_REFUSED
                                                 : EXIT_USAGE);
     json_object_end(&w);
     bytes_put_u8(&x->response.body, '\n');
@@ -106,6 +107,7 @@ refuse(struct http_exchange *x)
                status == 503
                    ? "this node is stopping or low on memory: try another node"
                : status == 403 ? "the access key was revoked or has lost a permission"
+               : status == 429 ? failure_text(FAILURE_QUOTA_CONNECTIONS)
                : status == 413 ? "the request is larger than 1 MiB"
                : status == 408 ? "timed out waiting for the complete request"
                                : "the HTTP request is malformed or unsupported");

@@ -8,7 +8,11 @@
  * A job buffers its command's output. The struct admin_request travels between the
  * network thread and the core thread, and carries output back each time. If the client
  * disconnects, the job counts against its access key's limit until the command ends, so
- * disconnecting does not allow a client to start more work. */
+ * disconnecting does not allow a client to start more work.
+ *
+ * Operators, whose keys have the admin permission on *, and the other access keys have separate
+ * limits and are scheduled separately. Tenants can therefore neither fill the operators' slots nor
+ * delay their commands. */
 #include "admin/http_dispatch.h"
 
 #include "admin/authz.h"
@@ -23,6 +27,7 @@
 
 /* The maximum chunk of an ADMIN_REQUEST_LINE response. */
 #define CHUNK_BYTES (256u << 10)
+#define JOB_CLASSES 4 /* See class_of(). */
 
 struct http_dispatcher {
     struct node *node;
@@ -41,6 +46,7 @@ struct http_job {
     struct http_dispatcher *http_dispatcher;
     uint64_t conn; /* The connection id, or 0 if the client has disconnected. */
     char key[ACCESS_ID_BYTES + 1];
+    bool is_operator;
     enum admin_request_form form;
     enum job_state state;
     /* NULL while the network thread has the request. */
@@ -251,38 +257,46 @@ shares_limit(enum admin_request_form a, enum admin_request_form b)
 static bool
 has_capacity(const struct http_dispatcher *d,
              const struct admin_request *q,
+             bool is_operator,
              unsigned max)
 {
     unsigned all = 0;
     unsigned own = 0;
     LIST_FOREACH (node, &d->jobs) {
         const struct http_job *job = CONTAINER_OF(node, struct http_job, link);
-        bool is_counted = shares_limit(job->form, q->form);
+        bool is_counted =
+            job->is_operator == is_operator && shares_limit(job->form, q->form);
         all += is_counted;
         own += is_counted && strcmp(job->key, q->login.id) == 0;
     }
     return own < max && all < LIMIT_ADMIN_SHARES * max;
 }
 
-/* Returns the oldest waiting job that the concurrency limits allow to run, or NULL. It considers
- * either the jobs of control connections or all other jobs. */
+/* Returns the job's class, which is below JOB_CLASSES. Each class has its own limit on running
+ * jobs. Control connections have separate classes, because during an outage their commands all wait
+ * for a leader, and an operator must still be able to diagnose the node. */
+static unsigned
+class_of(const struct http_job *job)
+{
+    return 2u * (job->form == ADMIN_REQUEST_CONTROL) + !job->is_operator;
+}
+
+/* Returns the oldest waiting job of a class that the concurrency limits allow to run, or NULL. */
 static struct http_job *
-next_to_run(const struct http_dispatcher *d, bool is_control)
+next_to_run(const struct http_dispatcher *d, unsigned job_class)
 {
     const char *running[LIMIT_ADMIN_SHARES * LIMIT_ADMIN_RUNNING];
     const unsigned max = sizeof running / sizeof running[0];
     unsigned count = 0;
     LIST_FOREACH (node, &d->jobs) {
         const struct http_job *job = CONTAINER_OF(node, struct http_job, link);
-        if (is_running(job) && (job->form == ADMIN_REQUEST_CONTROL) == is_control &&
-            count < max)
+        if (is_running(job) && class_of(job) == job_class && count < max)
             running[count++] = job->key;
     }
     LIST_FOREACH (node, &d->jobs) {
         struct http_job *job = CONTAINER_OF(node, struct http_job, link);
         unsigned own = 0;
-        if (job->state != JOB_WAITING ||
-            (job->form == ADMIN_REQUEST_CONTROL) != is_control)
+        if (job->state != JOB_WAITING || class_of(job) != job_class)
             continue;
         for (unsigned i = 0; i < count; i++)
             own += strcmp(running[i], job->key) == 0;
@@ -309,17 +323,6 @@ run(struct http_job *job)
                  ? json_request_read(command, text)
                  : json_request_read_fields(command, q->name, text))
         dispatcher_run(control_dispatcher(n->control), command);
-}
-
-/* Starts the job that next_to_run() selects. Returns false if there is none. */
-static bool
-run_next(struct http_dispatcher *d, bool is_control)
-{
-    struct http_job *job = next_to_run(d, is_control);
-    if (job == NULL)
-        return false;
-    run(job);
-    return true;
 }
 
 /* --- Mailbox --- */
@@ -356,13 +359,17 @@ begin(struct http_dispatcher *d, struct admin_request *q)
 {
     unsigned max =
         q->form == ADMIN_REQUEST_WATCH ? LIMIT_ADMIN_WATCHES : LIMIT_ADMIN_REQUESTS;
-    if (!has_capacity(d, q, max)) {
+    const struct access_key *key =
+        access_key_find(d->node->keyring.keys, slice_from_text(q->login.id));
+    bool is_operator = key != NULL && key->quotas.is_exempt;
+    if (!has_capacity(d, q, is_operator, max)) {
         reject(d, q, max);
         return;
     }
     struct http_job *job = mem_alloc(sizeof *job);
     *job = (struct http_job){.http_dispatcher = d,
                              .conn = q->rpc.conn,
+                             .is_operator = is_operator,
                              .form = q->form,
                              .admin_request = q,
                              .status = 200};
@@ -406,10 +413,14 @@ http_dispatcher_tick(struct http_dispatcher *d)
         if (download->stream != NULL)
             (void)enforce(download, &download->grant);
     }
-    /* Control connections have their own limit on running jobs. During an outage, their commands
-     * all wait for a leader, and an operator must still be able to diagnose the node. */
-    bool has_started = run_next(d, false);
-    return run_next(d, true) || has_started;
+    bool has_started = false;
+    for (unsigned job_class = 0; job_class < JOB_CLASSES; job_class++) {
+        struct http_job *job = next_to_run(d, job_class);
+        has_started = has_started || job != NULL;
+        if (job != NULL)
+            run(job);
+    }
+    return has_started;
 }
 
 void

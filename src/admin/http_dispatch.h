@@ -19,8 +19,7 @@ void http_dispatcher_free(struct http_dispatcher *d);
  * Takes ownership of the messages. http_dispatcher is a struct http_dispatcher, passed
  * as void * to match the protocol callback. Any thread may call it. */
 void http_dispatcher_post(void *http_dispatcher, struct mail_list *rpcs);
-/* Reads the mailbox, and starts at most one command of the admin port and one of a control
- * connection. Call it once per event loop iteration. Returns true if it started a command, in
+/* Reads the mailbox, and starts at most four commands. Call it once per event loop iteration. Returns true if it started a command, in
  * which case the next iteration must not block. */
 bool http_dispatcher_tick(struct http_dispatcher *d) MUST_USE;
 

@@ -122,6 +122,9 @@
 /* File descriptors that clients cannot use. They are reserved for files, peers,
  * operators and health checks. */
 #define LIMIT_RESERVED_DESCRIPTORS 320
+/* Of the descriptors for clients, this many are reserved for the admin port, but at most a
+ * sixteenth. */
+#define LIMIT_ADMIN_DESCRIPTORS    64
 
 /* The maximum number of unauthenticated connections per node and per source address. */
 #define LIMIT_PENDING_LOGINS      20000
@@ -198,7 +201,8 @@
 #define LIMIT_STREAM_STUCK_MS    30000
 
 /* Limits of a node's admin port per access key. The limits for all access keys together
- * are LIMIT_ADMIN_SHARES times as high. */
+ * are LIMIT_ADMIN_SHARES times as high. They apply separately to the keys with and without the
+ * admin permission on *. */
 /* The maximum number of admin requests that await a reply. Further requests are
  * rejected. */
 #define LIMIT_ADMIN_REQUESTS 256

@@ -14,6 +14,7 @@
 #include "broker/internal.h"
 #include "broker/lease.h"
 #include "broker/message_history.h"
+#include "broker/quota.h"
 #include "broker/timer.h"
 #include "queue/waiting.h"
 
@@ -36,6 +37,7 @@ struct poll {
     struct list_node in_leader_queue;
     struct leader_queue *lq;
     struct api_request *request;
+    struct tenant *tenant; /* A reference to the tenant that is charged for the poll. */
     struct timer timer;
     uint64_t begun_ms;
     bool is_short; /* True if the request has no wait time. */
@@ -81,7 +83,8 @@ static uint64_t
 lease_messages(struct broker *b, const struct queue *q, struct api_request *request)
 {
     uint64_t secs = lease_secs(q, request);
-    uint64_t poller = poller_note_request(b, leader_queue_of(q), &request->identity);
+    uint64_t poller =
+        poller_note_request(b, leader_queue_of(q), request->key, &request->identity);
     uint64_t required_batch = BATCH_NONE;
     struct message *m = NULL;
     while (has_reply_space(request)) {
@@ -234,6 +237,8 @@ poll_begin(struct broker *b,
     poll->lq = lq;
     poll->begun_ms = b->clock.time_ms;
     poll->is_short = secs == 0;
+    poll->tenant = tenant_get(tenant_of_key(b->state, request->key, lq->queue));
+    poll->tenant->usage[QUOTA_LONG_POLLS] += !poll->is_short;
     poll->timer.kind = TIMER_POLL;
     poll->timer.owner = poll;
     map_insert(&b->polls, &poll->in_polls, map_hash_u64(request->rpc.conn));
@@ -253,6 +258,8 @@ poll_take(struct broker *b, struct poll *poll)
     timer_cancel(b, &poll->timer);
     list_remove(&poll->in_leader_queue);
     poll->lq->poll_count--;
+    poll->tenant->usage[QUOTA_LONG_POLLS] -= !poll->is_short;
+    tenant_put(b->state, poll->tenant);
     map_remove(&b->polls, &poll->in_polls);
     mem_free(poll);
     return request;
@@ -455,6 +462,15 @@ polls_after_page_in(struct broker *b, struct leader_queue *lq)
     }
 }
 
+/* Returns true if the tenant is below its quota of long polls. Each long poll occupies a
+ * connection and nothing else that is scarce, so the automatic quota needs no limit of its own. */
+static bool
+may_long_poll(const struct tenant *t)
+{
+    return quota_allows(quota_limit(&t->quotas, QUOTA_LONG_POLLS),
+                        t->usage[QUOTA_LONG_POLLS], 1, UINT64_MAX);
+}
+
 void
 api_receive(struct broker *b, struct leader_queue *lq, struct api_request *request)
 {
@@ -468,15 +484,20 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
     bool is_paged = q->counts.paged > 0;
     if (request->operation == API_RECEIVE && (request->flags & API_BROWSES) == 0)
         /* A consumer is listed even if it receives nothing. */
-        (void)poller_note_request(b, lq, &request->identity);
+        (void)poller_note_request(b, lq, request->key, &request->identity);
+    /* At its quota, a tenant still receives the messages that the queue has. */
+    struct tenant *t = tenant_of_key(b->state, request->key, q);
+    uint64_t allowed_secs = may_long_poll(t) ? wait_secs : 0;
     if (is_paged && needs_page_in(b, lq, request, has_messages))
-        poll_begin(b, lq, request, &lq->pager.polls, wait_secs);
+        poll_begin(b, lq, request, &lq->pager.polls, allowed_secs);
     else if (has_messages && !origin_is_paused(b, request->rpc.origin))
         serve(b, q, request);
-    else if (!has_messages && wait_secs == 0)
+    else if (has_messages || allowed_secs > 0)
+        poll_begin(b, lq, request, &lq->polls, allowed_secs);
+    else if (wait_secs == 0)
         api_reply(b, request, batch_required_for_read(b));
     else
-        poll_begin(b, lq, request, &lq->polls, wait_secs);
+        api_refuse(b, request, quota_reject(t, QUOTA_LONG_POLLS, 1));
     if (is_paged)
         page_in_on_demand(b, lq);
 }

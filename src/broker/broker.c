@@ -58,7 +58,7 @@ broker_new(struct state *state, const struct broker_options *options)
     map_init(&b->clients);
     map_init(&b->polls);
     map_init(&b->pollers.table);
-    list_init(&b->pollers.recent);
+    list_init(&b->pollers.groups);
     list_init(&b->verify);
     list_init(&b->listeners);
     list_init(&b->dirty);

@@ -4,6 +4,7 @@
 #include "broker/client.h"
 
 #include "base/mem.h"
+#include "broker/client_share.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
 #include "broker/link.h"
@@ -110,6 +111,7 @@ client_new(struct broker *b,
                hash_name((struct client_name){c->origin, c->id}));
     list_push_back(&lq->clients, &c->in_leader_queue);
     b->links += c->is_link;
+    c->tenant->usage[QUOTA_LINKS] += c->is_link;
     return c;
 }
 
@@ -148,6 +150,7 @@ client_open(struct client *c)
     c->phase = CLIENT_OPEN;
     c->lq->logged_in[c->type][c->role]++;
     c->lq->tasks++;
+    client_share_add(c);
     if (c->type == QUEUE_COPY && c->role == ROLE_SUBSCRIBER)
         list_push_back(&c->lq->copy_subscribers, &c->in_copy);
 }
@@ -192,6 +195,8 @@ client_free(struct broker *b, struct client *c)
     if (c->producer != NULL)
         producer_detach(b, c);
     b->links -= c->is_link;
+    c->tenant->usage[QUOTA_LINKS] -= c->is_link;
+    client_share_remove(c);
     client_set_presettled_bytes(b, c, 0);
     c->lq->used_ms = b->clock.time_ms;
     timer_cancel(b, &c->push);

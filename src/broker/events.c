@@ -166,11 +166,17 @@ events_may_listen(const struct broker *b, const struct client *c)
 {
     uint32_t all = 0;
     uint32_t here = 0;
+    uint32_t own_elsewhere = 0;
     LIST_FOREACH (node, &b->listeners) {
+        const struct client *other = CONTAINER_OF(node, struct client, in_listeners);
         all++;
-        here += CONTAINER_OF(node, struct client, in_listeners)->lq == c->lq;
+        here += other->lq == c->lq;
+        own_elsewhere += other->lq != c->lq && other->tenant == c->tenant;
     }
-    return all < EVENTS_LISTENERS && here < EVENTS_QUEUE_LISTENERS;
+    /* A tenant with many queues must leave at least half of the subscriptions to the others. */
+    return all < EVENTS_LISTENERS && here < EVENTS_QUEUE_LISTENERS &&
+           (c->tenant->quotas.is_exempt ||
+            own_elsewhere + EVENTS_QUEUE_LISTENERS <= EVENTS_LISTENERS / 2);
 }
 
 unsigned

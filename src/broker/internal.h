@@ -65,6 +65,7 @@
 struct leader_queue {
     struct queue *queue;
     struct list clients;          /* All clients of this queue, in any phase. */
+    struct list client_shares;    /* See broker/client_share.h. */
     struct list copy_subscribers; /* Logged-in copy subscribers. */
     /* The consumers that can accept a message, in the order in which they are served:
      * stalled consumers last, then by consumer.round_robin_seq, and then by session number. */
@@ -217,6 +218,8 @@ struct client {
     /* A reference to the tenant that the client is charged to. It is the queue's tenant unless
      * the client uses an access key or is anonymous. */
     struct tenant *tenant;
+    /* The count of the tenant's clients on this queue (broker/client_share.h), or NULL. */
+    struct client_share *share;
     /* The consumer of a subscriber in distribute mode, otherwise NULL. */
     struct consumer *consumer;
     struct producer *producer; /* The producer of a publisher, or NULL. */

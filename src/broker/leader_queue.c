@@ -64,6 +64,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     q->leader = lq;
     list_init(&lq->clients);
     list_init(&lq->copy_subscribers);
+    list_init(&lq->client_shares);
     list_init(&lq->pollers);
     list_init(&lq->polls);
     list_init(&lq->paused_polls);

@@ -2,13 +2,16 @@
  * messages. */
 #include "broker/link.h"
 
+#include "base/minmax.h"
 #include "broker/access.h"
 #include "broker/audit.h"
 #include "broker/authz.h"
 #include "broker/client.h"
+#include "broker/client_share.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
+#include "broker/quota.h"
 #include "broker/session.h"
 
 #include <string.h>
@@ -54,6 +57,16 @@ is_still_permitted(struct broker *b,
                             role);
 }
 
+/* Checks the tenant's quota and the limit on all links. The per-queue limit is not enough, because
+ * one connection can have thousands of links to different queues. Returns 0 or an error code. */
+static unsigned
+admit(const struct broker *b, struct tenant *t)
+{
+    uint64_t max = min_u64(LIMIT_LINKS, b->messages_max / LIMIT_LINK_SHARE_BYTES);
+    return b->links >= max ? FAILURE_NO_MEMORY
+                           : quota_admit(t, QUOTA_LINKS, 1, max - b->links);
+}
+
 /* Finds or creates the link's queue and checks the limits. Returns 0 or an error
  * code. */
 static unsigned
@@ -70,9 +83,13 @@ find_lq(struct broker *b,
         return FAILURE_DENIED;
     if (link->is_topic != (found != NULL && found->topic != NULL))
         return link->is_topic ? FAILURE_NO_TOPIC : FAILURE_TOPIC_ADDRESS;
+    /* A link that is rejected must not create its queue. */
+    unsigned code = admit(b, tenant_of_key(b->state, link->key, found));
+    if (code != 0)
+        return code;
     if (found == NULL) {
         broker_set_actor(b, &link->actor);
-        unsigned code = link->may_create ? create(b, name) : FAILURE_NO_QUEUE;
+        code = link->may_create ? create(b, name) : FAILURE_NO_QUEUE;
         broker_set_actor(b, NULL);
         if (code != 0)
             return code;
@@ -80,12 +97,9 @@ find_lq(struct broker *b,
     const struct queue *q = state_queue_by_name(b->state, name);
     if (leader_queue_of(q)->tasks >= q->settings[SETTING_MAX_TASKS])
         return FAILURE_MAX_TASKS;
-    /* Limit the total number of AMQP links too. The per-queue limit is not enough,
-     * because one connection can have thousands of links to different queues. */
-    if (b->links >= LIMIT_LINKS || b->links >= b->messages_max / LIMIT_LINK_SHARE_BYTES)
-        return FAILURE_NO_MEMORY;
     *ret_lq = leader_queue_of(q);
-    return 0;
+    return client_share_admit(*ret_lq, tenant_of_key(b->state, link->key, q),
+                              QUOTA_LINKS);
 }
 
 void

@@ -11,6 +11,7 @@
 
 #include "broker/authz.h"
 #include "broker/client.h"
+#include "broker/client_share.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
 #include "broker/link.h"
@@ -90,6 +91,9 @@ check(struct broker *b, struct client *c, const struct request *r)
         return code;
     if (r->code != 0)
         return r->code;
+    code = client_share_admit(c->lq, c->tenant, QUOTA_CONNECTIONS);
+    if (code != 0)
+        return code;
     if (c->role == ROLE_SUBSCRIBER && c->type == QUEUE_DISTRIBUTE) {
         if (login->has_capacity ? !session_allows_capacity(c, login->capacity)
                                 : !login->has_session)

@@ -7,6 +7,14 @@
 
 #include <string.h>
 
+/* The pollers of one access key. */
+struct poller_group {
+    struct list_node in_groups;
+    uint32_t access_key;
+    uint32_t count;
+    struct list recent; /* In ascending order of seen_ms. */
+};
+
 struct poller_key {
     const struct queue *queue;
     const struct client_identity *identity;
@@ -25,14 +33,49 @@ static void
 poller_free(struct pollers *all, struct poller *p)
 {
     map_remove(&all->table, &p->in_table);
-    list_remove(&p->in_recent);
+    list_remove(&p->in_group);
     list_remove(&p->in_leader_queue);
+    if (--p->group->count == 0) {
+        list_remove(&p->group->in_groups);
+        mem_free(p->group);
+    }
     mem_free(p);
+}
+
+/* Frees the least recently used poller of the largest group. The table must not be empty. */
+static void
+evict(struct pollers *all)
+{
+    struct poller_group *largest =
+        CONTAINER_OF(list_first(&all->groups), struct poller_group, in_groups);
+    LIST_FOREACH (node, &all->groups) {
+        struct poller_group *group = CONTAINER_OF(node, struct poller_group, in_groups);
+        if (group->count > largest->count)
+            largest = group;
+    }
+    poller_free(all,
+                CONTAINER_OF(list_first(&largest->recent), struct poller, in_group));
+}
+
+/* Returns the group of an access key, and creates it if necessary. */
+static struct poller_group *
+group_of(struct pollers *all, uint32_t access_key)
+{
+    LIST_FOREACH (node, &all->groups)
+        if (CONTAINER_OF(node, struct poller_group, in_groups)->access_key ==
+            access_key)
+            return CONTAINER_OF(node, struct poller_group, in_groups);
+    struct poller_group *group = mem_calloc(1, sizeof *group);
+    group->access_key = access_key;
+    list_init(&group->recent);
+    list_push_back(&all->groups, &group->in_groups);
+    return group;
 }
 
 uint64_t
 poller_note_request(struct broker *b,
                     struct leader_queue *lq,
+                    uint32_t access_key,
                     const struct client_identity *identity)
 {
     struct pollers *all = &b->pollers;
@@ -44,20 +87,21 @@ poller_note_request(struct broker *b,
     if (p == NULL)
         return 0;
     if (node != NULL) {
-        list_remove(&p->in_recent);
+        list_remove(&p->in_group);
     } else {
         if (all->table.count == POLLERS_MAX)
-            poller_free(
-                all, CONTAINER_OF(list_first(&all->recent), struct poller, in_recent));
-        *p = (struct poller){.queue = lq->queue,
+            evict(all);
+        *p = (struct poller){.group = group_of(all, access_key),
+                             .queue = lq->queue,
                              .number = ++all->last_number,
                              .since_ms = b->clock.time_ms,
                              .identity = *identity};
+        p->group->count++;
         map_insert(&all->table, &p->in_table, hash);
         list_push_back(&lq->pollers, &p->in_leader_queue);
     }
     p->seen_ms = b->clock.time_ms;
-    list_push_back(&all->recent, &p->in_recent);
+    list_push_back(&p->group->recent, &p->in_group);
     return p->number;
 }
 

@@ -12,8 +12,8 @@
 #include "queue/state.h"
 #include "rpc/identity.h"
 
-/* The maximum number of pollers in all queues. A further poller replaces the one whose
- * last request is the oldest. */
+/* The maximum number of pollers in all queues. A further poller replaces the least recently
+ * used poller of the access key that has the most. */
 #define POLLERS_MAX 8192
 
 struct broker;
@@ -21,7 +21,8 @@ struct leader_queue;
 
 struct poller {
     struct map_node in_table;
-    struct list_node in_recent;
+    struct poller_group *group;
+    struct list_node in_group;
     struct list_node in_leader_queue;
     const struct queue *queue;
     uint64_t number;   /* Above 0. */
@@ -31,15 +32,17 @@ struct poller {
 };
 
 struct pollers {
-    struct map table;   /* All pollers, by queue and identity. */
-    struct list recent; /* All pollers in ascending order of seen_ms. */
+    struct map table; /* All pollers, by queue and identity. */
+    struct list
+        groups; /* One struct poller_group for each access key that has pollers. */
     uint64_t last_number;
 };
 
 /* Records a request of the client with this identity, and returns the number of its poller.
- * Creates the poller if necessary. Returns 0 if memory is exhausted. */
+ * Creates the poller for the access key with the number access_key if necessary. Returns 0 if memory is exhausted. */
 uint64_t poller_note_request(struct broker *b,
                              struct leader_queue *lq,
+                             uint32_t access_key,
                              const struct client_identity *identity);
 /* Frees the pollers of a queue. */
 void pollers_drop(struct broker *b, struct leader_queue *lq);

@@ -7,7 +7,8 @@
  *   preauth           1/32   32 MiB    32 MiB    input before authentication
  *
  * The last three budgets are capped. With more than four network threads, the caps
- * for pending output and pending requests grow in proportion to the thread count.
+ * for pending output and pending requests grow in proportion to the thread count. Several tenants
+ * together can use twice the budget for pending requests (net/budget.h).
  * The connections themselves may use a quarter of the limit, which is far more than
  * they normally need. The remainder is for the log, the peer links and allocator
  * overhead. */

@@ -288,6 +288,23 @@ admission_run_evictions(struct admission *a, unsigned thread)
 }
 
 void
+admission_move_socket(struct admission *from, struct admission *to)
+{
+    atomic_fetch_sub(&from->sockets, 1);
+    atomic_fetch_add(&to->sockets, 1);
+    (void)pthread_mutex_lock(&to->lock);
+    (void)evict_if_full(to);
+    (void)pthread_mutex_unlock(&to->lock);
+}
+
+bool
+admission_has_capacity(const struct admission *a)
+{
+    return atomic_load(&a->sockets) < a->max_sockets &&
+           atomic_load(&a->count) < a->max_count;
+}
+
+void
 admission_close(struct admission *a, int fd)
 {
     (void)close(fd);
@@ -315,8 +332,7 @@ admission_wait_ms(struct admission *a, uint64_t now_ms)
 {
     if (atomic_load(&a->sockets) > a->max_sockets + OVER_MAX)
         return OVER_MS;
-    if (atomic_load(&a->sockets) < a->max_sockets &&
-        atomic_load(&a->count) < a->max_count)
+    if (admission_has_capacity(a))
         return 0;
     (void)pthread_mutex_lock(&a->lock);
     uint64_t ms = grace_left_ms(a, now_ms);

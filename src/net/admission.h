@@ -12,8 +12,9 @@
  * connections wait in the listen backlog until then. Otherwise, clients that reconnect
  * immediately could prevent every login.
  *
- * All client connections together may use max_sockets descriptors. The descriptors for
- * the log, peers and operators are not included.
+ * A struct admission is a pool of max_sockets descriptors. A node has one pool for all clients
+ * and a small one that is reserved for the admin port. A new connection evicts only connections
+ * of its own pool. The descriptors for the log, peers and the control socket are in neither pool.
  *
  * The functions are thread-safe, except for those that are reserved for the owner. The
  * owner is the network thread to which the connection was assigned. */
@@ -108,6 +109,12 @@ void admission_copy_key(const struct admission_entry *entry,
 void admission_leave(struct admission *a, struct admission_entry *entry);
 /* Calls evict_cb for each evicted connection of `thread`. Must run on that thread. */
 void admission_run_evictions(struct admission *a, unsigned thread);
+
+/* Moves the socket of an authenticated connection to another pool. If that pool is full, evicts
+ * one of its unauthenticated connections. */
+void admission_move_socket(struct admission *from, struct admission *to);
+/* Returns true if a new connection needs no eviction. */
+bool admission_has_capacity(const struct admission *a);
 
 /* Closes a socket that admission_enter() counted. */
 void admission_close(struct admission *a, int fd);

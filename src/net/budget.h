@@ -1,13 +1,19 @@
 /* The memory usage and limits of one network thread's clients.
  *
  * Each thread has a fixed share of the node's budget. No field is atomic, and no thread
- * closes another thread's connections. */
+ * closes another thread's connections.
+ *
+ * Within a thread, usage is also counted for each tenant (queue/tenant.h). When a tenant needs
+ * memory for a request or a large reply, its own usage counts in full, and that of the other
+ * tenants counts by half. A single tenant can therefore use a whole budget, and half a budget is
+ * then still available to the next tenant. All tenants together can use twice the budget. */
 #ifndef HF_NET_BUDGET_H
 #define HF_NET_BUDGET_H
 
 #include "base/blob.h"
 #include "base/list.h"
 #include "base/mailbox.h"
+#include "base/map.h"
 #include "net/timers.h"
 
 /* The RPC messages from the core that wait until a connection's socket accepts more
@@ -21,7 +27,30 @@ struct backlog {
     size_t memory_bytes;
 };
 
+/* The connections of one tenant that wait for memory, in order of arrival. */
+struct waiters {
+    /* Links the tenant into a list of struct thread_budget while `conns` is not empty. */
+    struct list_node in_budget;
+    struct list conns;
+};
+
+/* The memory that the connections of one tenant use on one thread. */
+struct budget_tenant {
+    struct map_node in_map;
+    struct list_node in_tenants;
+    uint64_t number; /* See login_token.tenant. */
+    uint64_t refs;
+    uint64_t pending_bytes;        /* Its part of thread_budget.pending_bytes. */
+    uint64_t output_bytes;         /* The sum of its connections' output_bytes. */
+    uint64_t reserved_reply_bytes; /* Its part of thread_budget.reserved_reply_bytes. */
+    struct waiters input_waiters;  /* See conn_input_limit.c. */
+    struct waiters reply_waiters;  /* See conn_reserve.c. */
+};
+
 struct thread_budget {
+    struct map by_number; /* The tenants that have connections on this thread. */
+    struct list tenants;  /* The same tenants, and `unauthenticated`. */
+    struct budget_tenant unauthenticated; /* The connections that have no tenant yet. */
     /* The earliest time to admit another client under memory pressure. */
     uint64_t next_ms;
     /* The memory used by output that clients have not read (conn_output_limit.c). */
@@ -31,7 +60,7 @@ struct thread_budget {
     uint64_t pending_output_max;
     /* Reservations for large replies (conn_reserve.c), which pending_output_bytes includes. */
     uint64_t reserved_reply_bytes;
-    struct list reply_waiters;
+    struct list reply_waiters; /* The tenants that wait for such a reservation. */
     /* Connections that wait for output memory so that they can convert a message that
      * was published with another protocol (conn_copy.c). */
     struct list copies;
@@ -43,10 +72,13 @@ struct thread_budget {
     /* The bytes of pending requests and of reservations for long incomplete messages
      * (conn_input_limit.c). */
     uint64_t pending_bytes;
-    /* If pending_bytes exceeds this limit, each client may have only one pending
-     * request. */
+    /* If budget_request_load() exceeds this limit, each client of that tenant may have only one
+     * pending request. */
     uint64_t pending_request_max;
-    struct list wait_list;
+    struct list input_waiters; /* The tenants that wait for request memory. */
+    /* The tenant in input_waiters that had the lowest pending_bytes at the end of the last
+     * iteration, or NULL. */
+    struct budget_tenant *smallest_waiter;
     struct list long_messages; /* Connections with a reservation for a long message. */
     struct timer wait_timer;
     /* The thread's totals of sent and received bytes at the start of this event loop
@@ -58,25 +90,100 @@ struct thread_budget {
     uint64_t converted_bytes;
 };
 
-/* Returns true if the thread's memory budget for requests has space for `more`
- * additional bytes. `more` is capped at half of the budget for this check. Without the
- * cap, a message that is long compared with the budget would have to wait until no
- * other request is pending. */
-static inline bool
-budget_has_capacity(const struct thread_budget *s, size_t more)
+/* Initializes an empty budget with the two limits in bytes. */
+void budget_init(struct thread_budget *s,
+                 uint64_t pending_output_max,
+                 uint64_t pending_request_max);
+
+/* Frees the budget's resources. All references to its tenants must have been released. */
+void budget_fini(struct thread_budget *s);
+
+/* Returns a reference to the tenant with this number, and creates the tenant if necessary. */
+struct budget_tenant *budget_get_tenant(struct thread_budget *s, uint64_t number)
+    __attribute__((returns_nonnull));
+
+/* Releases a reference, and frees the tenant if that was the last one. Does nothing for
+ * s->unauthenticated. */
+void budget_put_tenant(struct thread_budget *s, struct budget_tenant *t);
+
+/* Appends a connection's node to a tenant's waiters, and links the tenant into `tenants` if
+ * necessary. */
+static inline void
+waiters_add(struct list *tenants, struct waiters *w, struct list_node *node)
 {
-    size_t half = s->pending_request_max / 2;
-    return s->pending_bytes == 0 ||
-           s->pending_bytes + (more < half ? more : half) <= s->pending_request_max;
+    if (list_is_empty(&w->conns))
+        list_push_back(tenants, &w->in_budget);
+    list_push_back(&w->conns, node);
 }
 
-/* Returns true if clients may pipeline requests. Returns false if the request budget is
- * exhausted or a long message is waiting for it. Each client must then receive its
+/* Removes a connection's node from a tenant's waiters, and unlinks the tenant if none remain. */
+static inline void
+waiters_remove(struct waiters *w, struct list_node *node)
+{
+    list_remove(node);
+    if (list_is_empty(&w->conns))
+        list_remove(&w->in_budget);
+}
+
+/* Returns the usage that counts against a budget for one tenant: its own bytes plus half of the
+ * other bytes in total_bytes. */
+static inline uint64_t
+budget_load(uint64_t total_bytes, uint64_t own_bytes)
+{
+    return (total_bytes + own_bytes) / 2;
+}
+
+/* Returns budget_load() for the tenant's requests. */
+static inline uint64_t
+budget_request_load(const struct thread_budget *s, const struct budget_tenant *t)
+{
+    return budget_load(s->pending_bytes, t->pending_bytes);
+}
+
+/* Returns true if the thread's memory budget for requests has space for `more`
+ * additional bytes of the tenant. `more` is capped at half of the budget for this check. Without
+ * the cap, a message that is long compared with the budget would have to wait until no
+ * other request is pending. */
+static inline bool
+budget_has_capacity(const struct thread_budget *s,
+                    const struct budget_tenant *t,
+                    size_t more)
+{
+    size_t half = s->pending_request_max / 2;
+    return budget_request_load(s, t) + (more < half ? more : half) <=
+           s->pending_request_max;
+}
+
+/* Returns true if one of the tenant's connections waits for request memory. */
+static inline bool
+budget_is_waiting(const struct budget_tenant *t)
+{
+    return list_is_linked(&t->input_waiters.in_budget);
+}
+
+/* Returns true if a tenant that uses less request memory than t is waiting for more. */
+static inline bool
+budget_has_smaller_waiter(const struct thread_budget *s, const struct budget_tenant *t)
+{
+    return s->smallest_waiter != NULL &&
+           s->smallest_waiter->pending_bytes < t->pending_bytes;
+}
+
+/* Returns true if the tenant must free request memory for a waiting connection, which is one of
+ * its own or belongs to a smaller tenant. */
+static inline bool
+budget_must_yield(const struct thread_budget *s, const struct budget_tenant *t)
+{
+    return budget_is_waiting(t) || budget_has_smaller_waiter(s, t);
+}
+
+/* Returns true if the tenant's clients may pipeline requests. Returns false if its request budget
+ * is exhausted or it must yield memory. Each client must then receive its
  * pending replies before it is read from again. */
 static inline bool
-budget_is_free(const struct thread_budget *s)
+budget_is_free(const struct thread_budget *s, const struct budget_tenant *t)
 {
-    return list_is_empty(&s->wait_list) && budget_has_capacity(s, 0);
+    return !budget_must_yield(s, t) && budget_has_capacity(s, t, 0);
 }
 
 #endif

@@ -139,6 +139,8 @@ create_conn(struct arrival *a)
     c->listener = &w->shared->listeners[a->listener];
     c->stream.thread_context = w->context[a->listener];
     c->stream.is_plaintext = c->listener->is_plain;
+    c->tenant = &w->budget.unauthenticated;
+    c->pool = a->pool;
     c->admission = a->admission;
     c->timer.cb = on_timer;
     int result = event_assign(&c->read_event, w->base, c->fd, EV_READ | EV_PERSIST,
@@ -193,6 +195,7 @@ conn_free(struct conn *c)
     assert(c->state == CONN_DEAD);
     SSL_free(c->ssl);
     queue_cache_put(c->queue);
+    budget_put_tenant(&c->worker->budget, c->tenant);
     bytes_fini(&c->rest);
     output_fini(&c->stream.out);
     mem_free(c);

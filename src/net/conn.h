@@ -11,6 +11,7 @@
  *   conn_preauth.c       memory limit before login
  *   conn_reserve.c       reservations for large replies
  *   conn_silence.c       timeout for silent consumers
+ *   conn_tenant.c        the tenant and its quota of connections
  *   conn_state.c         the state machine and shared helpers
  *
  * conn_steps.h declares the functions that these files share. Only the thread of
@@ -82,6 +83,7 @@ struct conn {
     bool is_broken : 1;
     bool is_counted : 1; /* True if the close was counted in closes_total. */
     bool has_slot : 1;   /* True if the connection is counted in queue->connections. */
+    bool has_tenant_slot : 1; /* True if `tenant` is charged a slot (net/slots.h). */
     bool write_wants_read : 1;
     bool read_wants_write : 1;
     /* The source address key, set at the first login request. */
@@ -103,7 +105,11 @@ struct conn {
     /* The time of the next check of the consumer timeout, or 0 if the connection has no
      * such timeout. */
     uint64_t silence_check_ms;
-    /* The entry in admission control, or NULL from CONN_OPEN onwards. */
+    /* A reference to the tenant whose budget is charged for the connection. Never NULL. */
+    struct budget_tenant *tenant;
+    uint64_t login_tenant;  /* The tenant that was predicted for the login request. */
+    struct admission *pool; /* The pool that counts the descriptor. */
+    /* The entry in admission control, or NULL once the client is authenticated. */
     struct admission_entry *admission;
     /* The first queue that the protocol looked up, whose limits apply to the
      * connection. NULL until then. */

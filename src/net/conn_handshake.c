@@ -44,11 +44,13 @@ read_up_to(struct conn *c, size_t size)
 
 /* Returns true if a new client may be admitted. Under memory pressure, clients are
  * admitted slowly but not blocked, because they may be the consumers that will free the
- * memory. */
+ * memory. Connections in the admin port's reserve are always admitted. */
 static bool
-may_admit(struct worker *w)
+may_admit(const struct conn *c)
 {
-    if (!atomic_load_explicit(&w->shared->has_memory_pressure, memory_order_relaxed))
+    struct worker *w = c->worker;
+    if (c->pool == &w->shared->admin_reserve ||
+        !atomic_load_explicit(&w->shared->has_memory_pressure, memory_order_relaxed))
         return true;
     uint64_t now_ms = worker_now_ms(w);
     if (now_ms < w->budget.next_ms)
@@ -136,7 +138,7 @@ conn_sniff(struct conn *c)
     bool is_wanted = c->listener->is_plain || first == TLS_HANDSHAKE_BYTE || is_upgrade;
     if (!is_wanted)
         refuse_plain(c, (uint8_t)first);
-    else if (!may_admit(c->worker))
+    else if (!may_admit(c))
         conn_drop(c, "memory pressure");
     else if (is_upgrade)
         upgrade(c, header);

@@ -13,6 +13,9 @@
  * While others are waiting, a connection that has a reservation but is idle or very
  * slow is closed.
  *
+ * Each tenant has its own wait list, and the tenant that uses the least memory is served first.
+ * A waiting connection restricts only its own tenant and the tenants that use more (net/budget.h).
+ *
  * A compressed message can be too short for a reservation and still become a request of
  * several megabytes. A connection that may send such messages joins the wait list
  * whenever the budget is exhausted, even if it has no pending request. */
@@ -48,10 +51,12 @@ conn_reserve_input(struct conn *c)
         return true;
     }
     c->wanted_bytes = max;
-    if (!budget_has_capacity(&w->budget, max))
+    if (budget_has_smaller_waiter(&w->budget, c->tenant) ||
+        !budget_has_capacity(&w->budget, c->tenant, max))
         return false;
     c->reserved_bytes = max;
     w->budget.pending_bytes += max;
+    c->tenant->pending_bytes += max;
     list_push_back(&w->budget.long_messages, &c->in_long);
     return true;
 }
@@ -62,7 +67,7 @@ conn_may_expand_input(struct conn *c)
     if (!c->stream.input_expands || c->reserved_bytes > 0)
         return true;
     c->wanted_bytes = 0;
-    return budget_has_capacity(&c->worker->budget, 0);
+    return budget_has_capacity(&c->worker->budget, c->tenant, 0);
 }
 
 void
@@ -71,26 +76,43 @@ conn_join_wait_list(struct conn *c)
     struct worker *w = c->worker;
     if (list_is_linked(&c->in_wait_list))
         return;
-    if (list_is_empty(&w->budget.wait_list))
+    if (list_is_empty(&w->budget.input_waiters))
         timers_set(&w->timers, &w->budget.wait_timer,
                    worker_now_ms(w) + POLL_INTERVAL_MS);
-    list_push_back(&w->budget.wait_list, &c->in_wait_list);
+    waiters_add(&w->budget.input_waiters, &c->tenant->input_waiters, &c->in_wait_list);
+}
+
+/* Returns the waiting tenant with the lowest pending_bytes, or NULL if no tenant waits. */
+static struct budget_tenant *
+find_smallest_waiter(const struct thread_budget *s)
+{
+    struct budget_tenant *smallest = NULL;
+    LIST_FOREACH (node, &s->input_waiters) {
+        struct budget_tenant *t =
+            CONTAINER_OF(node, struct budget_tenant, input_waiters.in_budget);
+        if (smallest == NULL || t->pending_bytes < smallest->pending_bytes)
+            smallest = t;
+    }
+    return smallest;
 }
 
 void
 conn_wake_wait_list(struct worker *w)
 {
-    for (unsigned i = 0; i < WAKES_PER_TICK && !list_is_empty(&w->budget.wait_list);
-         i++) {
-        struct conn *c =
-            CONTAINER_OF(list_first(&w->budget.wait_list), struct conn, in_wait_list);
-        if (!budget_has_capacity(&w->budget, c->wanted_bytes))
+    struct thread_budget *s = &w->budget;
+    for (unsigned i = 0; i < WAKES_PER_TICK; i++) {
+        struct budget_tenant *t = s->smallest_waiter = find_smallest_waiter(s);
+        if (t == NULL)
+            return;
+        struct conn *c = CONTAINER_OF(list_first(&t->input_waiters.conns), struct conn,
+                                      in_wait_list);
+        if (!budget_has_capacity(s, t, c->wanted_bytes))
             return;
         if (conn_is_drained(c))
             /* Reserve the memory for this connection's long message now, before another
              * connection can use it. */
             (void)conn_reserve_input(c);
-        list_remove(&c->in_wait_list);
+        conn_leave_wait_list(c);
         conn_mark_ready(c);
     }
 }
@@ -113,11 +135,11 @@ on_wait_timer(struct timer *timer)
 {
     struct worker *w = CONTAINER_OF(timer, struct worker, budget.wait_timer);
     uint64_t now_ms = worker_now_ms(w);
-    if (list_is_empty(&w->budget.wait_list))
+    if (list_is_empty(&w->budget.input_waiters))
         return;
     LIST_FOREACH_SAFE (node, &w->budget.long_messages) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_long);
-        if (is_too_slow(c, now_ms))
+        if (budget_must_yield(&w->budget, c->tenant) && is_too_slow(c, now_ms))
             conn_send_close(c, CLOSE_REASON_TOO_SLOW);
     }
     timers_set(&w->timers, timer, now_ms + POLL_INTERVAL_MS);
@@ -126,7 +148,6 @@ on_wait_timer(struct timer *timer)
 void
 conn_wait_list_init(struct worker *w)
 {
-    list_init(&w->budget.wait_list);
     list_init(&w->budget.long_messages);
     w->budget.wait_timer.cb = on_wait_timer;
 }

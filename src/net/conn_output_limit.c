@@ -3,14 +3,16 @@
  * The per-connection limit (max-write-queue-bytes) tolerates a briefly slow client, but
  * a thousand such clients could exhaust memory. Each thread therefore adds up the
  * memory of its blocked connections. If the total exceeds the thread's budget, the
- * largest connections are evicted. Connections that have recently read nothing are
- * evicted first, which protects clients that are still reading.
+ * largest connections of the largest tenants are evicted. A tenant therefore cannot displace
+ * others by spreading its output over many connections. Connections that have recently read
+ * nothing are evicted first, which protects clients that are still reading.
  *
  * The limit counts memory and not output length. A message body that waits for many
  * connections is in memory only once. */
 #include "net/conn_steps.h"
 
 #include "base/log.h"
+#include "base/minmax.h"
 
 /* The memory that OpenSSL retains for a record that the socket has not accepted. */
 #define BLOCKED_BYTES (OUTPUT_RECORD_BYTES + 1024)
@@ -25,6 +27,7 @@ conn_update_output_bytes(struct conn *c)
         size += BLOCKED_BYTES + output_memory_bytes(&c->stream.out) +
                 c->backlog.memory_bytes;
     c->worker->budget.pending_output_bytes += size - c->output_bytes;
+    c->tenant->output_bytes += size - c->output_bytes;
     c->output_bytes = size;
 }
 
@@ -38,50 +41,79 @@ conn_drop_slow(struct conn *c, const char *reason)
     conn_drop(c, "reads too slowly");
 }
 
-/* Returns the largest output_bytes among the connections that have read nothing since
- * since_ms. */
+/* Selects the connections that may be evicted. */
+struct victims {
+    uint64_t
+        tenant_min_bytes; /* The connection's tenant has at least this much output. */
+    uint64_t since_ms;    /* The client has read nothing since this time. */
+};
+
+static bool
+is_victim(const struct conn *c, const struct victims *v)
+{
+    return c->last_write_ms <= v->since_ms &&
+           c->tenant->output_bytes >= v->tenant_min_bytes;
+}
+
+static uint64_t
+largest_tenant_output(const struct thread_budget *s)
+{
+    uint64_t max = 0;
+    LIST_FOREACH (node, &s->tenants)
+        max = max_u64(
+            max,
+            CONTAINER_OF(node, const struct budget_tenant, in_tenants)->output_bytes);
+    return max;
+}
+
+/* Returns the largest output_bytes among the selected connections. */
 static size_t
-largest_output(const struct worker *w, uint64_t since_ms)
+largest_output(const struct worker *w, const struct victims *v)
 {
     size_t max = 0;
     LIST_FOREACH (node, &w->conns) {
         const struct conn *c = CONTAINER_OF(node, const struct conn, in_conns);
-        if (c->last_write_ms <= since_ms && c->output_bytes > max)
+        if (c->output_bytes > max && is_victim(c, v))
             max = c->output_bytes;
     }
     return max;
 }
 
-/* Evicts connections that use at least min bytes and have read nothing since since_ms,
- * until the total is at most max_bytes. Each call scans all connections, so the caller
- * passes half of the largest size to evict many at once. */
+/* Evicts selected connections that use at least min bytes, until the total is at most
+ * max_bytes. */
 static void
-drop_largest(struct worker *w, uint64_t max_bytes, size_t min, uint64_t since_ms)
+drop_largest(struct worker *w, uint64_t max_bytes, size_t min, const struct victims *v)
 {
     LIST_FOREACH_SAFE (node, &w->conns) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
         if (w->budget.pending_output_bytes <= max_bytes)
             return;
-        if (c->last_write_ms <= since_ms && c->output_bytes >= min)
+        if (c->output_bytes >= min && is_victim(c, v))
             conn_drop_slow(
                 c,
                 "\"the output budget is exhausted, closing the largest connections\"");
     }
 }
 
+/* Each pass scans all connections. To evict many at once, it includes the tenants and the
+ * connections that are nearly as large as the largest. */
 void
 conn_evict(struct worker *w, uint64_t max_bytes)
 {
     uint64_t now_ms = worker_now_ms(w);
-    uint64_t since_ms = now_ms > STILL_MS ? now_ms - STILL_MS : 0;
     /* Bounded by the number of connections. */
     while (w->budget.pending_output_bytes > max_bytes) {
-        size_t max = largest_output(w, since_ms);
-        if (max > 0)
-            drop_largest(w, max_bytes, max / 2 + 1, since_ms);
-        else if (since_ms < now_ms)
-            since_ms = now_ms; /* No connection is stuck, so consider all of them. */
-        else
+        struct victims v = {
+            .tenant_min_bytes = largest_tenant_output(&w->budget) / 8 * 7,
+            .since_ms = now_ms > STILL_MS ? now_ms - STILL_MS : 0,
+        };
+        size_t max = largest_output(w, &v);
+        if (max == 0) {
+            v.since_ms = now_ms; /* No connection is stuck, so consider all of them. */
+            max = largest_output(w, &v);
+        }
+        if (max == 0)
             return;
+        drop_largest(w, max_bytes, max / 2 + 1, &v);
     }
 }

@@ -217,6 +217,7 @@ log_in(struct stream *s, struct request *r)
     if (c->admission != NULL)
         admission_copy_key(c->admission, c->source);
     conn_check_login(c, r);
+    conn_check_login_quota(c, r);
     memcpy(r->login->source, c->source, sizeof(c->source));
     IDENTITY_SET(r->login->identity.address, slice_from_text(s->peer_address));
     if (c->login_ms == 0)
@@ -250,10 +251,22 @@ may_copy(struct stream *s)
     return conn_may_copy(CONTAINER_OF(s, struct conn, stream));
 }
 
+static bool
+admit(struct stream *s, uint64_t tenant)
+{
+    return conn_admit(CONTAINER_OF(s, struct conn, stream), tenant);
+}
+
+static uint64_t
+tenant_pending_bytes(struct stream *s)
+{
+    return CONTAINER_OF(s, struct conn, stream)->tenant->pending_bytes;
+}
+
 const struct stream_ops *
 conn_stream_ops(void)
 {
-    static const struct stream_ops calls = {find_queue, log_in, log_out, peer_name,
-                                            may_copy};
+    static const struct stream_ops calls = {
+        find_queue, log_in, log_out, peer_name, may_copy, admit, tenant_pending_bytes};
     return &calls;
 }

@@ -187,9 +187,10 @@ static size_t
 fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
 {
     size_t size = 0;
-    unsigned max = budget_is_free(&c->worker->budget) && !has_read_much(c->worker)
-                       ? RECORDS_A_READ
-                       : 1;
+    unsigned max =
+        budget_is_free(&c->worker->budget, c->tenant) && !has_read_much(c->worker)
+            ? RECORDS_A_READ
+            : 1;
     for (unsigned i = 0; i < max && size + OUTPUT_RECORD_BYTES <= WORKER_BUFFER_BYTES;
          i++) {
         size_t got =

@@ -8,51 +8,77 @@
  *
  * A connection has at most one request with a reservation. Its socket is not read
  * meanwhile, so a client cannot free the reservation by disconnecting. A connection
- * whose socket is full gets no reservation. The other connections get theirs in order
- * of arrival.
+ * whose socket is full gets no reservation. The other connections of a tenant get theirs in
+ * order of arrival, and the tenants are served round-robin.
  *
  * Reservations use at most a fixed fraction of the budget. A reservation ends when the
  * core replies, whether or not the client reads that reply. Clients that do not read
  * therefore never delay the requests of other clients. */
 #include "net/conn_steps.h"
 
-#define BUDGET_DIVISOR 8 /* Reservations take at most an eighth of the budget. */
+#define BUDGET_DIVISOR                                                                 \
+    8 /* One tenant's reservations take at most an eighth of the budget. */
 
 void
 conn_request_reservation(struct conn *c)
 {
     if (c->stream.large_request != NULL && !list_is_linked(&c->in_reply_waiters) &&
         !conn_is_congested(c))
-        list_push_back(&c->worker->budget.reply_waiters, &c->in_reply_waiters);
+        waiters_add(&c->worker->budget.reply_waiters, &c->tenant->reply_waiters,
+                    &c->in_reply_waiters);
 }
 
-/* Returns true if size_bytes can be reserved for a reply. If nothing else is reserved,
- * any size is allowed, so that a small budget cannot block a request forever. */
+/* Returns true if size_bytes can be reserved for a reply to the tenant. The tenant's first
+ * reservation may exceed the limit, so that a small budget cannot block a request forever. */
 static bool
-can_reserve(const struct thread_budget *s, size_t size_bytes)
+can_reserve(const struct thread_budget *s,
+            const struct budget_tenant *t,
+            size_t size_bytes)
 {
-    return s->reserved_reply_bytes == 0 || s->reserved_reply_bytes + size_bytes <=
-                                               s->pending_output_max / BUDGET_DIVISOR;
+    uint64_t load = budget_load(s->reserved_reply_bytes, t->reserved_reply_bytes);
+    return load + (t->reserved_reply_bytes == 0 ? 0 : size_bytes) <=
+           s->pending_output_max / BUDGET_DIVISOR;
+}
+
+/* Serves the tenant's first waiting connection. Returns false if it must continue to wait. */
+static bool
+grant(struct worker *w, struct budget_tenant *t)
+{
+    struct thread_budget *s = &w->budget;
+    struct conn *c = CONTAINER_OF(list_first(&t->reply_waiters.conns), struct conn,
+                                  in_reply_waiters);
+    if (!can_reserve(s, t, c->stream.large_reply_bytes))
+        return false;
+    waiters_remove(&t->reply_waiters, &c->in_reply_waiters);
+    if (conn_is_congested(c))
+        /* Skip a connection whose socket is full. conn_flush() adds it to
+         * reply_waiters again later. */
+        return true;
+    c->reserved_reply_bytes = c->stream.large_reply_bytes;
+    t->reserved_reply_bytes += c->reserved_reply_bytes;
+    s->reserved_reply_bytes += c->reserved_reply_bytes;
+    s->pending_output_bytes += c->reserved_reply_bytes;
+    worker_send(w, c->stream.large_request);
+    c->stream.large_request = NULL;
+    return true;
 }
 
 void
 conn_grant_reservations(struct worker *w)
 {
-    struct thread_budget *s = &w->budget;
-    LIST_FOREACH_SAFE (node, &s->reply_waiters) {
-        struct conn *c = CONTAINER_OF(node, struct conn, in_reply_waiters);
-        if (!can_reserve(s, c->stream.large_reply_bytes))
-            return;
-        list_remove(node);
-        if (conn_is_congested(c))
-            /* Skip a connection whose socket is full. conn_flush() adds it to
-             * reply_waiters again later. */
-            continue;
-        c->reserved_reply_bytes = c->stream.large_reply_bytes;
-        s->reserved_reply_bytes += c->reserved_reply_bytes;
-        s->pending_output_bytes += c->reserved_reply_bytes;
-        worker_send(w, c->stream.large_request);
-        c->stream.large_request = NULL;
+    struct list *tenants = &w->budget.reply_waiters;
+    struct list_node *node = tenants->head.next;
+    /* Each step either passes a tenant or removes a waiting connection. */
+    while (node != &tenants->head) {
+        struct list_node *previous = node->prev;
+        if (!grant(w,
+                   CONTAINER_OF(node, struct budget_tenant, reply_waiters.in_budget))) {
+            previous = node;
+        } else if (list_is_linked(node)) {
+            list_remove(node);
+            list_push_back(tenants, node);
+        }
+        node = previous->next;
     }
 }
 
@@ -62,9 +88,10 @@ conn_end_reservation(struct conn *c)
     struct thread_budget *s = &c->worker->budget;
     s->reserved_reply_bytes -= c->reserved_reply_bytes;
     s->pending_output_bytes -= c->reserved_reply_bytes;
+    c->tenant->reserved_reply_bytes -= c->reserved_reply_bytes;
     c->reserved_reply_bytes = 0;
     if (list_is_linked(&c->in_reply_waiters))
-        list_remove(&c->in_reply_waiters);
+        waiters_remove(&c->tenant->reply_waiters, &c->in_reply_waiters);
     if (c->stream.large_request != NULL)
         rpc_free(c->stream.large_request);
     c->stream.large_request = NULL;

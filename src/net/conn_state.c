@@ -63,11 +63,9 @@ conn_set_state(struct conn *c, enum conn_state state)
     c->state = state;
     if (state != CONN_OPEN)
         return;
-    (void)!conn_charge_preauth(c, 0); /* Releasing memory cannot fail. */
+    conn_leave_admission(c);
     if (c->ssl != NULL)
         (void)SSL_clear_options(c->ssl, SSL_OP_CLEANSE_PLAINTEXT);
-    admission_leave(&c->worker->shared->admission, c->admission);
-    c->admission = NULL;
     c->has_slot = c->queue != NULL;
     if (c->has_slot)
         atomic_fetch_add(&c->queue->connections, 1);
@@ -76,7 +74,23 @@ conn_set_state(struct conn *c, enum conn_state state)
 void
 conn_advance(struct conn *c, enum admission_phase phase)
 {
-    (void)admission_advance(&c->worker->shared->admission, c->admission, phase);
+    (void)admission_advance(c->pool, c->admission, phase);
+}
+
+void
+conn_leave_admission(struct conn *c)
+{
+    (void)!conn_charge_preauth(c, 0); /* Releasing memory cannot fail. */
+    admission_leave(c->pool, c->admission);
+    c->admission = NULL;
+}
+
+void
+conn_release_tenant_slot(struct conn *c)
+{
+    if (c->has_tenant_slot)
+        slots_release(&c->worker->shared->slots, c->tenant->number);
+    c->has_tenant_slot = false;
 }
 
 void
@@ -219,6 +233,7 @@ void
 conn_account_pending(struct conn *c)
 {
     c->worker->budget.pending_bytes += c->stream.pending_bytes - c->budgeted_bytes;
+    c->tenant->pending_bytes += c->stream.pending_bytes - c->budgeted_bytes;
     c->budgeted_bytes = c->stream.pending_bytes;
 }
 
@@ -228,14 +243,27 @@ conn_release_input(struct conn *c)
     if (c->reserved_bytes == 0)
         return;
     c->worker->budget.pending_bytes -= c->reserved_bytes;
+    c->tenant->pending_bytes -= c->reserved_bytes;
     c->reserved_bytes = 0;
     list_remove(&c->in_long);
+}
+
+void
+conn_leave_wait_list(struct conn *c)
+{
+    struct thread_budget *s = &c->worker->budget;
+    if (!list_is_linked(&c->in_wait_list))
+        return;
+    waiters_remove(&c->tenant->input_waiters, &c->in_wait_list);
+    if (s->smallest_waiter == c->tenant && !budget_is_waiting(c->tenant))
+        s->smallest_waiter = NULL;
 }
 
 static bool
 is_within_budget(const struct conn *c)
 {
-    return c->stream.pending_bytes == 0 || budget_is_free(&c->worker->budget);
+    return c->stream.pending_bytes == 0 ||
+           budget_is_free(&c->worker->budget, c->tenant);
 }
 
 bool
@@ -261,8 +289,8 @@ static size_t
 pending_end(const struct conn *c)
 {
     const struct thread_budget *budget = &c->worker->budget;
-    uint64_t others = budget->pending_bytes - c->stream.pending_bytes;
-    if (!list_is_empty(&budget->wait_list) || others > budget->pending_request_max)
+    uint64_t others = budget_request_load(budget, c->tenant) - c->stream.pending_bytes;
+    if (budget_must_yield(budget, c->tenant) || others > budget->pending_request_max)
         return 1;
     uint64_t left = budget->pending_request_max - others + 1;
     return left < LIMIT_PENDING_BYTES ? left : LIMIT_PENDING_BYTES;
@@ -351,8 +379,7 @@ forget_input(struct conn *c)
 {
     conn_release_input(c);
     conn_end_reservation(c);
-    if (list_is_linked(&c->in_wait_list))
-        list_remove(&c->in_wait_list);
+    conn_leave_wait_list(c);
     c->stream.pending_bytes = 0;
     conn_account_pending(c);
     (void)!conn_charge_preauth(c, 0); /* Releasing memory cannot fail. */
@@ -430,12 +457,13 @@ conn_drop(struct conn *c, const char *cause)
     c->wants_read = c->wants_write = false;
     leave_lists(c);
     forget_input(c);
-    admission_leave(&w->shared->admission, c->admission);
-    c->admission = NULL;
-    admission_close(&w->shared->admission, c->fd);
+    conn_leave_admission(c);
+    conn_release_tenant_slot(c);
+    admission_close(c->pool, c->fd);
     c->fd = -1;
     w->counts.open_clients--;
     forget_backlog(c);
     w->budget.pending_output_bytes -= c->output_bytes;
+    c->tenant->output_bytes -= c->output_bytes;
     c->output_bytes = 0;
 }

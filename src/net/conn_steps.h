@@ -110,12 +110,23 @@ bool conn_check_preauth(struct conn *c);
  * and sets r->code to FAILURE_NO_MEMORY. */
 void conn_check_login(struct conn *c, struct request *r);
 
+/* --- conn_tenant.c --- */
+
+/* Implements stream_ops.admit(). */
+bool conn_admit(struct conn *c, uint64_t tenant);
+/* Sets r->code to FAILURE_QUOTA_CONNECTIONS if the login would authenticate the connection, and
+ * its tenant has no free slot. */
+void conn_check_login_quota(struct conn *c, struct request *r);
+/* Admits an unauthenticated connection whose login has received the reply r. If the tenant has no
+ * free slot, changes the reply so that it closes the connection. */
+void conn_admit_login(struct conn *c, struct request *r);
+
 /* --- conn_output_limit.c --- */
 
 /* Updates the connection's share of the thread's output budget. */
 void conn_update_output_bytes(struct conn *c);
-/* Drops the connections with the most pending output until the thread's total is at
- * most max_bytes. */
+/* Drops the largest connections of the tenants with the most pending output until the thread's
+ * total is at most max_bytes. */
 void conn_evict(struct worker *w, uint64_t max_bytes);
 /* Closes the connection of a client that reads too slowly, and counts and logs the
  * event. `reason` is written to the log as it is, so it must include its own double
@@ -124,7 +135,7 @@ void conn_drop_slow(struct conn *c, const char *reason);
 
 /* --- conn_reserve.c --- */
 
-/* Adds c to budget.reply_waiters if it has a request that expects a large reply and its
+/* Adds c to its tenant's reply_waiters if it has a request that expects a large reply and its
  * socket accepts output. */
 void conn_request_reservation(struct conn *c);
 /* Sends the waiting requests whose replies fit in the output budget to the core. */
@@ -148,6 +159,12 @@ void conn_set_state(struct conn *c, enum conn_state state);
 /* Moves c to a later admission phase. If memory runs out, c stays in its current
  * phase. */
 void conn_advance(struct conn *c, enum admission_phase phase);
+/* Ends the limits for unauthenticated connections. Further calls do nothing. */
+void conn_leave_admission(struct conn *c);
+/* Releases the connection's slot in its tenant's quota, if it has one. */
+void conn_release_tenant_slot(struct conn *c);
+/* Removes c from the list of connections that wait for request memory, if it is in that list. */
+void conn_leave_wait_list(struct conn *c);
 /* Updates the thread budget with the connection's pending request bytes. */
 void conn_account_pending(struct conn *c);
 /* Releases the reservation for a long message, if c has one. */

@@ -45,6 +45,8 @@ static void
 reply(struct conn *c, struct request *r)
 {
     stream_count_reply(&c->stream, r->charged_bytes, r->expected_bytes);
+    if (c->state == CONN_PREAUTH && r->rpc.kind == RPC_LOGIN)
+        conn_admit_login(c, r);
     conn_deliver(c, &r->rpc);
 }
 

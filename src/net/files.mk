@@ -2,7 +2,7 @@
 noinst_LIBRARIES += src/net/libnet.a
 src_net_libnet_a_SOURCES = \
 	src/net/admission.c src/net/admission.h \
-	src/net/budget.h \
+	src/net/budget.c src/net/budget.h \
 	src/net/conn.c src/net/conn.h \
 	src/net/conn_copy.c \
 	src/net/conn_handshake.c \
@@ -15,6 +15,7 @@ src_net_libnet_a_SOURCES = \
 	src/net/conn_silence.c \
 	src/net/conn_state.c \
 	src/net/conn_steps.h \
+	src/net/conn_tenant.c \
 	src/net/conn_write.c \
 	src/net/control.h \
 	src/net/deliver.c src/net/deliver.h \
@@ -24,6 +25,7 @@ src_net_libnet_a_SOURCES = \
 	src/net/preauth.c src/net/preauth.h \
 	src/net/queue_cache.c src/net/queue_cache.h \
 	src/net/route.c src/net/route.h \
+	src/net/slots.c src/net/slots.h \
 	src/net/socket.c src/net/socket.h \
 	src/net/thread.c src/net/thread.h \
 	src/net/timers.c src/net/timers.h \

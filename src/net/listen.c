@@ -4,7 +4,8 @@
  *
  * At the descriptor limit for clients, each new connection evicts an unauthenticated
  * connection whose grace period has ended (admission.h). Until then, new connections
- * wait in the listen backlog.
+ * wait in the listen backlog. The admin port has its own pool of descriptors, and each listening
+ * socket pauses separately, so other clients cannot delay an operator.
  *
  * The process or the machine can still run out of descriptors, so the acceptor has one
  * in reserve. It closes the reserve, accepts and closes the waiting client, and reopens
@@ -31,6 +32,7 @@ struct listener {
     int fd;
     bool is_added;
     struct event event;
+    struct timer resume;
 };
 
 struct acceptor {
@@ -40,8 +42,7 @@ struct acceptor {
     size_t count;
     int reserve; /* A spare descriptor for when none are left. */
     unsigned next_worker;
-    struct timer resume;
-    uint64_t evicted_total; /* The last seen value of admission.evicted_total. */
+    uint64_t evicted_total; /* The number of evictions when they were last logged. */
 };
 
 static int
@@ -89,31 +90,29 @@ log_refusal(const char *reason)
 }
 
 static void
-set_listening(struct acceptor *a, bool is_on)
+set_listening(struct listener *l, bool is_on)
 {
-    for (size_t i = 0; i < a->count; i++) {
-        struct listener *l = &a->listeners[i];
-        if (l->is_added == is_on || l->fd < 0)
-            continue;
-        int result = is_on ? event_add(&l->event, NULL) : event_del(&l->event);
-        l->is_added = is_on && result == 0;
-    }
+    if (l->is_added == is_on || l->fd < 0)
+        return;
+    int result = is_on ? event_add(&l->event, NULL) : event_del(&l->event);
+    l->is_added = is_on && result == 0;
 }
 
 static void
 on_resume(struct timer *timer)
 {
-    struct acceptor *a = CONTAINER_OF(timer, struct acceptor, resume);
-    if (a->reserve < 0)
-        a->reserve = open_reserve();
-    set_listening(a, true);
+    struct listener *l = CONTAINER_OF(timer, struct listener, resume);
+    if (l->acceptor->reserve < 0)
+        l->acceptor->reserve = open_reserve();
+    set_listening(l, true);
 }
 
 static void
-pause_accepting(struct acceptor *a, uint64_t pause_ms)
+pause_accepting(struct listener *l, uint64_t pause_ms)
 {
-    set_listening(a, false);
-    timers_set(&a->worker->timers, &a->resume, worker_now_ms(a->worker) + pause_ms);
+    struct worker *w = l->acceptor->worker;
+    set_listening(l, false);
+    timers_set(&w->timers, &l->resume, worker_now_ms(w) + pause_ms);
 }
 
 static void
@@ -128,40 +127,58 @@ do_without_descriptors(struct listener *l, int error)
             (void)close(fd);
         a->reserve = open_reserve();
     }
-    pause_accepting(a, PAUSE_MS);
+    pause_accepting(l, PAUSE_MS);
 }
 
 static void
 log_evictions(struct acceptor *a)
 {
-    uint64_t evicted_total = atomic_load(&a->worker->shared->admission.evicted_total);
+    const struct net_shared *s = a->worker->shared;
+    uint64_t evicted_total = atomic_load(&s->admission.evicted_total) +
+                             atomic_load(&s->admin_reserve.evicted_total);
     if (evicted_total != a->evicted_total)
         log_refusal("too many unauthenticated connections: evicting the oldest");
     a->evicted_total = evicted_total;
 }
 
+/* Returns the pool for the listener's next connection. If the admin port's reserve is full, the
+ * admin port uses free descriptors of the clients before it evicts a connection. */
+static struct admission *
+choose_pool(const struct listener *l)
+{
+    struct net_shared *s = l->acceptor->worker->shared;
+    bool uses_reserve = s->listeners[l->listener].is_admin &&
+                        (admission_has_capacity(&s->admin_reserve) ||
+                         !admission_has_capacity(&s->admission));
+    return uses_reserve ? &s->admin_reserve : &s->admission;
+}
+
 static void
-hand_out(const struct listener *l, int fd, const struct sockaddr_storage *from)
+hand_out(const struct listener *l,
+         struct admission *pool,
+         int fd,
+         const struct sockaddr_storage *from)
 {
     struct acceptor *a = l->acceptor;
     struct worker *w = a->worker;
     w->counts.accepted_total++;
     unsigned index = a->next_worker++ % w->shared->worker_count;
     struct admission_entry *admission =
-        admission_enter(&w->shared->admission, from, index, worker_now_ms(w));
+        admission_enter(pool, from, index, worker_now_ms(w));
     struct arrival *arrival =
         admission == NULL ? NULL : mem_try_calloc(1, sizeof(*arrival));
     if (arrival == NULL) {
         log_refusal(
             "authenticated clients use all available descriptors, or memory ran out");
-        admission_leave(&w->shared->admission, admission);
-        admission_close(&w->shared->admission, fd);
+        admission_leave(pool, admission);
+        admission_close(pool, fd);
         return;
     }
     socket_tune(fd);
     arrival->control.kind = CONTROL_ARRIVAL;
     arrival->worker = &w->shared->workers[index];
     arrival->listener = l->listener;
+    arrival->pool = pool;
     arrival->admission = admission;
     arrival->accepted_ms = worker_now_ms(w);
     arrival->fd = fd;
@@ -176,10 +193,10 @@ on_acceptable(evutil_socket_t fd, short what, void *ctx)
     struct acceptor *a = l->acceptor;
     log_evictions(a);
     for (unsigned i = 0; i < ACCEPTS_A_TICK; i++) {
-        uint64_t wait_ms =
-            admission_wait_ms(&a->worker->shared->admission, worker_now_ms(a->worker));
+        struct admission *pool = choose_pool(l);
+        uint64_t wait_ms = admission_wait_ms(pool, worker_now_ms(a->worker));
         if (wait_ms > 0) {
-            pause_accepting(a, wait_ms);
+            pause_accepting(l, wait_ms);
             return;
         }
         struct sockaddr_storage from = {0};
@@ -187,7 +204,7 @@ on_acceptable(evutil_socket_t fd, short what, void *ctx)
         int client =
             accept4(fd, (struct sockaddr *)&from, &size, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (client >= 0) {
-            hand_out(l, client, &from);
+            hand_out(l, pool, client, &from);
             continue;
         }
         int error = errno;
@@ -205,7 +222,6 @@ enum status
 acceptor_start(struct acceptor *a, struct worker *w)
 {
     a->worker = w;
-    a->resume.cb = on_resume;
     for (size_t i = 0; i < a->count; i++) {
         struct listener *l = &a->listeners[i];
         int result = event_assign(&l->event, w->base, l->fd, EV_READ | EV_PERSIST,
@@ -214,6 +230,7 @@ acceptor_start(struct acceptor *a, struct worker *w)
         if (event_add(&l->event, NULL) != 0)
             return ST_IO;
         l->is_added = true;
+        l->resume.cb = on_resume;
     }
     return ST_OK;
 }
@@ -221,11 +238,11 @@ acceptor_start(struct acceptor *a, struct worker *w)
 void
 acceptor_stop(struct acceptor *a)
 {
-    if (a->worker != NULL) {
-        set_listening(a, false);
-        timers_clear(&a->worker->timers, &a->resume);
-    }
     for (size_t i = 0; i < a->count; i++) {
+        if (a->worker != NULL) {
+            set_listening(&a->listeners[i], false);
+            timers_clear(&a->worker->timers, &a->listeners[i].resume);
+        }
         if (a->listeners[i].fd >= 0)
             (void)close(a->listeners[i].fd);
         a->listeners[i].fd = -1;

@@ -6,12 +6,14 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "net/thread.h"
 
 #include <assert.h>
 #include <string.h>
 
-#define THREADS_MAX 256
+#define THREADS_MAX     256
+#define RESERVE_DIVISOR 16 /* See LIMIT_ADMIN_DESCRIPTORS. */
 
 _Static_assert(THREADS_MAX <= 1 << (RPC_CLIENT_SHIFT - WORKER_SHIFT),
                "the thread index must fit in a connection id");
@@ -37,6 +39,22 @@ on_evictions(void *ctx, unsigned worker)
     worker_post(&n->workers[worker], control);
 }
 
+/* Divides the descriptors between the admin port's reserve and the clients. */
+static void
+init_admission(struct net *n, const struct net_options *options)
+{
+    struct admission_options admission = {
+        .threads = options->threads, .notify_cb = on_evictions, .ctx = n};
+    for (size_t i = 0; i < options->listener_count; i++)
+        if (options->listeners[i].is_admin)
+            admission.max_sockets = min_u64(LIMIT_ADMIN_DESCRIPTORS,
+                                            options->max_sockets / RESERVE_DIVISOR);
+    admission_init(&n->shared.admin_reserve, &admission);
+    admission.max_sockets = options->max_sockets - admission.max_sockets;
+    admission_init(&n->shared.admission, &admission);
+    slots_init(&n->shared.slots, admission.max_sockets);
+}
+
 static void
 init_shared(struct net *n, const struct net_options *options)
 {
@@ -48,6 +66,8 @@ init_shared(struct net *n, const struct net_options *options)
     s->core_box = options->core_box;
     s->wakeup_cb = options->wakeup_cb;
     s->wakeup_ctx = options->wakeup_ctx;
+    s->keys_cb = options->keys_cb;
+    s->keys_ctx = options->keys_ctx;
     s->workers = n->workers;
     s->worker_count = options->threads;
     s->pending_output_max = options->memory.pending_output_bytes / options->threads;
@@ -109,6 +129,8 @@ free_shared(struct net_shared *s)
 {
     tls_fini(&s->tls);
     admission_fini(&s->admission);
+    admission_fini(&s->admin_reserve);
+    slots_fini(&s->slots);
     preauth_fini(&s->preauth);
     queue_cache_fini(&s->queue_cache);
     mem_free(s->listeners);
@@ -129,13 +151,7 @@ net_open(const struct net_options *options, struct net **ret_net)
     n->outgoing = mem_calloc(options->threads, sizeof(*n->outgoing));
     queue_cache_init(&n->shared.queue_cache);
     preauth_init(&n->shared.preauth, options->memory.preauth_bytes);
-    const struct admission_options admission = {
-        .threads = options->threads,
-        .max_sockets = options->max_sockets,
-        .notify_cb = on_evictions,
-        .ctx = n,
-    };
-    admission_init(&n->shared.admission, &admission);
+    init_admission(n, options);
     init_shared(n, options);
     status = acceptor_new(options->listeners, options->listener_count, &n->acceptor);
     if (status == ST_OK)
@@ -260,6 +276,12 @@ net_drain(struct net *n, uint64_t drain_ms)
 }
 
 void
+net_report_tenants(struct net *n, net_tenant_cb *report_cb, void *ctx)
+{
+    slots_report(&n->shared.slots, report_cb, ctx);
+}
+
+void
 net_get_counts(const struct net *n, struct net_counts *ret_counts)
 {
     uint64_t sums[sizeof(struct net_counts) / sizeof(uint64_t)] = {0};
@@ -268,7 +290,8 @@ net_get_counts(const struct net *n, struct net_counts *ret_counts)
             sums[k] += atomic_load_explicit(&n->workers[i].published.values[k],
                                             memory_order_relaxed);
     memcpy(ret_counts, sums, sizeof(sums));
-    ret_counts->pending_logins = atomic_load(&n->shared.admission.count);
+    ret_counts->pending_logins = atomic_load(&n->shared.admission.count) +
+                                 atomic_load(&n->shared.admin_reserve.count);
 }
 
 enum status

@@ -26,6 +26,8 @@ struct net_queue {
     /* The setting max-tasks, which limits the queue's authenticated connections. 0
      * means no limit. */
     uint32_t max_connections;
+    /* The id of the tenant that owns the queue, or an empty string. It never changes. */
+    char owner[LIMIT_ACCESS_ID_BYTES + 1];
 };
 
 /* The memory limits for the clients of all threads together. */
@@ -41,9 +43,9 @@ struct net_listener {
     const struct protocol *protocol;
     const void *options; /* Passed to the protocol's thread_new(). */
     bool is_plain;       /* If true, the listener accepts plaintext connections. */
-    /* If true, the listener serves new connections even while the node cannot reach a
-     * leader. */
-    bool is_local;
+    /* True for the admin port. It has reserved descriptors, and serves new connections even
+     * while the node cannot reach a leader. */
+    bool is_admin;
     /* If true and client_ca_file is set, the server asks clients for an optional
      * certificate. */
     bool asks_certificate;
@@ -59,12 +61,17 @@ struct net_options {
     const char *key_file;
     const char *client_ca_file; /* The CA for client certificates, or NULL. */
     uint32_t threads;           /* The number of network threads, 1 to 256. */
-    uint64_t max_sockets;       /* The descriptor limit for clients. */
+    /* The descriptor limit for clients, including the admin port's reserve. */
+    uint64_t max_sockets;
     struct net_memory memory;
     struct mailbox *core_box; /* Receives the RPC messages for the core. */
     /* Called on a network thread when core_box becomes non-empty. */
     void (*wakeup_cb)(void *ctx);
     void *wakeup_ctx;
+    /* Returns a new reference to the current access keys, and is called on network threads. If it
+     * is NULL, all quotas are automatic. */
+    struct access_keys *(*keys_cb)(void *ctx);
+    void *keys_ctx;
 };
 
 /* Binds the listeners and starts the threads. Connections wait until net_set_serving()
@@ -110,6 +117,14 @@ enum status net_reload_certificates(struct net *n) MUST_USE;
 uint64_t net_certificate_expires_secs(const struct net *n);
 /* Stops accepting, and closes the existing connections gradually over drain_ms. */
 void net_drain(struct net *n, uint64_t drain_ms);
+
+/* Receives a tenant's number (login_token.tenant), its open connections, and its rejections for
+ * max-connections since the previous report. It must not call any net_*() function. */
+typedef void
+net_tenant_cb(void *ctx, uint64_t tenant, uint64_t connections, uint64_t rejected);
+
+/* Calls report_cb for each tenant that has connections or new rejections on this node. */
+void net_report_tenants(struct net *n, net_tenant_cb *report_cb, void *ctx);
 
 /* Counters summed over all threads, as of each thread's last iteration. */
 struct net_counts {

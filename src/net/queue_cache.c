@@ -84,6 +84,7 @@ add(struct queue_cache *d, const struct net_queue *queue)
     q->number = queue->number;
     memcpy(q->name, queue->name, sizeof(q->name));
     q->name[sizeof(q->name) - 1] = '\0';
+    memcpy(q->owner, queue->owner, sizeof(q->owner) - 1);
     map_insert(&d->by_number, &q->in_by_number, map_hash_u64(q->number));
     map_insert(&d->by_name, &q->in_by_name, map_hash(q->name, strlen(q->name)));
     return q;

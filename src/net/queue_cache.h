@@ -19,6 +19,7 @@ struct cached_queue {
     _Atomic uint32_t refs;
     uint32_t number;
     char name[LIMIT_QUEUE_NAME_BYTES + 1];
+    char owner[LIMIT_ACCESS_ID_BYTES + 1]; /* See net_queue.owner. */
     _Atomic uint32_t max_message_bytes;
     _Atomic uint32_t login_timeout_secs;
     _Atomic uint32_t max_write_queue_bytes;

@@ -33,7 +33,7 @@ route_arrival(struct arrival *a)
     struct worker *w = a->worker;
     if (w->is_draining || !admission_own(a->admission, close_waiting, a)) {
         arrival_free(a);
-    } else if (w->is_serving || w->shared->listeners[a->listener].is_local) {
+    } else if (w->is_serving || w->shared->listeners[a->listener].is_admin) {
         conn_start(a);
     } else {
         list_push_back(&w->waiting, &a->in_waiting);

@@ -46,6 +46,7 @@ on_control(struct worker *w, struct worker_control *control)
         return; /* route_arrival() has taken ownership. */
     case CONTROL_EVICT:
         admission_run_evictions(&w->shared->admission, w->index);
+        admission_run_evictions(&w->shared->admin_reserve, w->index);
         break;
     case CONTROL_SERVING:
         route_set_serving(

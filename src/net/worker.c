@@ -34,7 +34,6 @@ init_lists(struct worker *w)
     map_init(&w->by_number);
     list_init(&w->conns);
     list_init(&w->waiting);
-    list_init(&w->budget.reply_waiters);
     list_init(&w->ready);
     list_init(&w->dirty);
     list_init(&w->drained);
@@ -75,8 +74,7 @@ worker_init(struct worker *w, struct net_shared *shared, unsigned index)
     w->shared = shared;
     w->index = index;
     w->next_conn = (uint64_t)index << WORKER_SHIFT;
-    w->budget.pending_output_max = shared->pending_output_max;
-    w->budget.pending_request_max = shared->pending_request_max;
+    budget_init(&w->budget, shared->pending_output_max, shared->pending_request_max);
     init_lists(w);
     w->wakeup = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     w->base = new_event_base();
@@ -134,6 +132,7 @@ worker_fini(struct worker *w)
     if (w->wakeup >= 0)
         (void)close(w->wakeup);
     map_fini(&w->by_number);
+    budget_fini(&w->budget);
     bytes_fini(&w->spare);
     free_context(w);
     mem_free(w->buffer);
@@ -189,10 +188,9 @@ arrival_free(struct arrival *a)
 {
     if (a == NULL)
         return;
-    struct admission *admission = &a->worker->shared->admission;
     timers_clear(&a->worker->timers, &a->timer);
-    admission_leave(admission, a->admission);
+    admission_leave(a->pool, a->admission);
     if (a->fd >= 0)
-        admission_close(admission, a->fd);
+        admission_close(a->pool, a->fd);
     mem_free(a);
 }

@@ -11,6 +11,7 @@
 #include "net/net.h"
 #include "net/preauth.h"
 #include "net/queue_cache.h"
+#include "net/slots.h"
 #include "net/socket.h"
 #include "net/timers.h"
 #include "net/tls.h"
@@ -33,9 +34,15 @@ struct net_shared {
     struct mailbox *core_box;
     void (*wakeup_cb)(void *ctx);
     void *wakeup_ctx;
+    struct access_keys *(*keys_cb)(void *ctx); /* See net_options.keys_cb. */
+    void *keys_ctx;
     struct tls tls;
     struct queue_cache queue_cache;
+    /* The two pools of descriptors. A connection of the admin port begins in admin_reserve if
+     * possible, and moves to `admission` when it takes one of the `slots`. */
     struct admission admission;
+    struct admission admin_reserve;
+    struct slots slots;
     struct preauth preauth;
     uint64_t pending_output_max; /* Each thread's share of the memory limits. */
     uint64_t pending_request_max;
@@ -52,6 +59,7 @@ struct arrival {
     struct timer timer;
     struct worker *worker;
     unsigned listener;
+    struct admission *pool; /* The pool that counts the descriptor. */
     struct admission_entry *admission;
     uint64_t accepted_ms;
     int fd;

@@ -79,10 +79,11 @@ struct node {
     /* The queue names and limits as they were last sent to the network threads. */
     struct queue_cache_row *queue_cache;
     size_t queue_cache_count;
-    struct keyring keyring; /* The access keys, shared with the network threads. */
-    uint64_t traffic_at_ms; /* When to collect the per-queue byte counts next. */
-    uint64_t traffic_bytes; /* The total client traffic at the last collection. */
-    uint64_t started_ms;    /* The start of the process, in UNIX time. */
+    struct keyring keyring;     /* The access keys, shared with the network threads. */
+    uint64_t connections_at_ms; /* When to run node_count_connections() next. */
+    uint64_t traffic_at_ms;     /* When to collect the per-queue byte counts next. */
+    uint64_t traffic_bytes;     /* The total client traffic at the last collection. */
+    uint64_t started_ms;        /* The start of the process, in UNIX time. */
     struct memory memory;
     uint64_t memory_at_ms; /* When to check memory use next. */
     /* The process's RSS when it began to load a snapshot or to replay the log. */

@@ -26,6 +26,9 @@ void node_init_memory(struct node *n);
 /* Checks for memory pressure, and notifies the broker and the network threads when it
  * begins or ends. Call it in every iteration. */
 void node_watch_memory(struct node *n, uint64_t now_ms);
+/* Updates each tenant's usage and rejections of the quota max-connections, several times per
+ * second. Call it in every iteration. */
+void node_count_connections(struct node *n, uint64_t now_ms);
 /* An exceeded quota is displayed for this long after it was last logged. */
 #define QUOTA_RECENT_MS 60000
 /* Logs the rejected publishes and exceeded quotas, with a rate limit, and updates n->quota_report.

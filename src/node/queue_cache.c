@@ -3,6 +3,7 @@
 #include "node/queue_cache.h"
 
 #include "base/mem.h"
+#include "queue/tenant.h"
 
 #include <string.h>
 
@@ -32,6 +33,7 @@ set_queue(struct node *n, const struct queue *q)
         .message_timeout_secs = clamp_u32(q->settings[SETTING_MESSAGE_TIMEOUT_SECS]),
     };
     memcpy(out.name, q->name, sizeof out.name);
+    memcpy(out.owner, q->tenant->id, sizeof out.owner);
     net_set_queue(n->net, &out);
 }
 

@@ -63,6 +63,13 @@ struct stream_ops {
      * stored_bytes. If not, the protocol sets wants_output_space, and tick() is called
      * when memory is available. */
     bool (*may_copy)(struct stream *s);
+    /* Charges the connection to the tenant with this number (login_token.tenant), in place of any
+     * earlier tenant. Returns false without a change if the tenant is at its max-connections
+     * quota. A protocol that authenticates a client without log_in() must call this before it
+     * sets is_authenticated. */
+    bool (*admit)(struct stream *s, uint64_t tenant);
+    /* Returns the bytes of the pending requests of the connection's tenant on this thread. */
+    uint64_t (*tenant_pending_bytes)(struct stream *s);
 };
 
 /* The state that a thread's connections share during an event loop iteration. */

@@ -95,7 +95,7 @@ configure_admin(struct node *n, struct listener *l)
     configure_http(n, l, &l->handler, 1);
     l->options.http.put_cb = http_dispatcher_post;
     l->options.http.put_context = n->http_dispatcher;
-    l->net->is_local = true;
+    l->net->is_admin = true;
 }
 
 static void
@@ -124,6 +124,8 @@ listeners_open(struct node *n, struct net_options options)
     struct net_listener enabled[LISTENER_COUNT];
     options.listeners = enabled;
     options.listener_count = 0;
+    options.keys_cb = keyring_get;
+    options.keys_ctx = &n->keyring;
     for (enum listener_id id = 0; id < LISTENER_COUNT; id++) {
         const struct config_listen *listen = &n->config->listen[id];
         struct listener *l = &listeners[id];

@@ -172,6 +172,7 @@ tick_cb(uv_prepare_t *prepare)
     node_sync_queue_cache(n);
     sync_keys(n, wall_ms);
     node_count_traffic(n, now);
+    node_count_connections(n, now);
     update_serving(n);
     node_watch_disk(n);
     node_watch_memory(n, now);

@@ -150,11 +150,12 @@ test("a key is limited to 32 streams, and closing one frees its slot", async () 
   await until(async () => (await greedy.watch()).close().statusCode === 200);
 });
 
-test("a node is limited to 128 streams over all keys", async () => {
+test("a node is limited to 128 streams over all tenants", async () => {
   const alone = api.at(api.nodeId % 3 + 1);
   const keys = await Promise.all([1, 2, 3, 4, 5].map((n) => alone.withKey(`crowd-${n}`, "x:inspect")));
   const streams = [];
   for (const key of keys) streams.push(...await Promise.all(Array.from({ length: 26 }, () => key.watch())));
+  assert.equal((await alone.watch()).close().statusCode, 200); // Operators have their own limit.
   for (const stream of streams) stream.close();
   assert.deepEqual(streams.map((s) => s.response.statusCode).sort(), [...Array(128).fill(200), 429, 429]);
 });

@@ -82,16 +82,16 @@ async function freeBase() {
 export const printed = (...args) => execFileSync(program("ctl", "holdfastctl"), args, { encoding: "utf8", stdio: "pipe" });
 
 export class Cluster {
-  /** Starts a cluster with the settings in `set`. `dataKiB` limits each node's memory (RLIMIT_DATA). The
-   * cluster's directory is created in `under`. */
-  static async up({ nodes = 3, set = {}, dataKiB = "unlimited", under = tmpdir() } = {}) {
+  /** Starts a cluster with the settings in `set`. `dataKiB` limits each node's memory (RLIMIT_DATA), and `files` its
+   * descriptors. The cluster's directory is created in `under`. */
+  static async up({ nodes = 3, set = {}, dataKiB = "unlimited", files, under = tmpdir() } = {}) {
     const c = new Cluster();
     const settings = Object.entries({ "election-timeout-ms": CALM_ELECTION_MS, ...PAGING, ...set }).flatMap(([name, value]) => ["--set", `${name}=${value}`]);
     for (let tries = 3; ; tries--) {
       c.dir = mkdtempSync(join(under, "holdfast-e2e-"));
       const args = ["up", "--nodes", String(nodes), "--dir", c.dir, "--base-port", String(await freeBase()), "--json", ...settings];
       try {
-        c.info = JSON.parse(execFileSync("sh", ["-c", `ulimit -d ${dataKiB} && exec "$0" "$@"`, script, ...args], { encoding: "utf8", timeout: 90000 }));
+        c.info = JSON.parse(execFileSync("sh", ["-c", `ulimit -d ${dataKiB} ${files ? `&& ulimit -n ${files} ` : ""}&& exec "$0" "$@"`, script, ...args], { encoding: "utf8", timeout: 90000 }));
         break;
       } catch (error) {
         rmSync(c.dir, { recursive: true, force: true });

@@ -71,6 +71,11 @@ on_open(struct amqp *a, struct amqp_fields *f)
         a->heartbeat_ms = idle_ms / 2 > LIMIT_AMQP_HEARTBEAT_MS
                               ? idle_ms / 2
                               : LIMIT_AMQP_HEARTBEAT_MS;
+    uint32_t key = a->identity.id_size > 0 ? a->identity.credential.key : KEY_ANONYMOUS;
+    if (!a->stream->ops->admit(a->stream, key)) {
+        amqp_close(a, ENDING_REFUSED, amqp_error_of(FAILURE_QUOTA_CONNECTIONS));
+        return;
+    }
     amqp_send_open(a);
     a->phase = AMQP_PHASE_OPEN;
     a->stream->is_authenticated = true;

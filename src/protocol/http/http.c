@@ -8,6 +8,7 @@
 #include "protocol/http/http.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "protocol/http/server.h"
 
 struct http_thread_context {
@@ -53,6 +54,24 @@ put_rpcs(struct http_thread_context *t)
         t->options.put_cb(t->options.put_context, &t->rpcs);
 }
 
+/* src/net pauses an authenticated connection long before its tenant reaches the limit on pending
+ * bytes, but it cannot do so for the first request of a connection. */
+static unsigned
+admit_cb(void *ctx, uint32_t key, size_t large_bytes)
+{
+    struct stream *s = ctx;
+    const struct http_thread_context *t = s->thread_context;
+    if (!s->ops->admit(s, key))
+        return 429;
+    if (large_bytes == 0)
+        return 0;
+    uint64_t used = min_u64(t->context.pending_bytes, LIMIT_HTTP_PENDING_BYTES);
+    return quota_allows(QUOTA_AUTO, s->ops->tenant_pending_bytes(s), large_bytes,
+                        LIMIT_HTTP_PENDING_BYTES - used)
+               ? 0
+               : 503;
+}
+
 static struct http_io
 begin(struct stream *s, struct access_keys **ret_keys)
 {
@@ -66,6 +85,8 @@ begin(struct stream *s, struct access_keys **ret_keys)
         .unsent = stream_may_request(s) ? 0 : SIZE_MAX / 2,
         .out = output_begin(&s->out),
         .to_core = to_core(s),
+        .admit_cb = admit_cb,
+        .admit_ctx = s,
     };
 }
 

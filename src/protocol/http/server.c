@@ -51,6 +51,9 @@ struct http_conn {
     /* True if the core thread may still have state for this connection. */
     bool needs_close_signal;
     bool is_revoked;
+    /* The number of the access key that the connection is charged to, or KEY_NONE. It differs
+     * from `credential` if another key's request was rejected since. */
+    uint32_t charged_key;
     struct credential
         credential; /* The credential of the latest authenticated request. */
     bool is_open;   /* True once a streamed response has begun. */
@@ -237,6 +240,69 @@ send_to_core(struct http_conn *c,
     mail_list_add(io->to_core, &rpc->mail);
 }
 
+static unsigned
+admit(struct http_conn *c, const struct http_io *io, uint32_t key, size_t large_bytes)
+{
+    unsigned status =
+        io->admit_cb == NULL ? 0 : io->admit_cb(io->admit_ctx, key, large_bytes);
+    if (status == 0)
+        c->charged_key = key;
+    return status;
+}
+
+/* Sends an authenticated admin request to the core thread, or rejects it and ends the connection.
+ * Takes ownership of q. */
+static void
+send_admin_request(struct http_conn *c, struct admin_request *q, struct http_io *io)
+{
+    size_t large_bytes = q->text.size > LIMIT_HTTP_SMALL_BYTES ? q->text.size : 0;
+    /* A streamed response was admitted before its first chunk, and the metrics listener has no
+     * access keys. */
+    const struct access_key *key =
+        c->is_open || io->keys == NULL
+            ? NULL
+            : access_key_find(io->keys, slice_from_text(q->login.id));
+    unsigned status = key == NULL ? 0 : admit(c, io, key->number, large_bytes);
+    if (status != 0) {
+        rpc_free(&q->rpc);
+        refuse(c, NULL, status, io);
+        return;
+    }
+    c->needs_close_signal = true;
+    send_to_core(c, &q->rpc, large_bytes, io);
+}
+
+/* Sends an authenticated API request to the core thread, or rejects it. Takes ownership of
+ * api_request and of the buffers in x. */
+static void
+send_api_request(struct http_conn *c,
+                 struct http_exchange *x,
+                 struct api_request *api_request,
+                 struct http_io *io)
+{
+    size_t large_bytes = large_request_bytes(api_request, &x->saved_state);
+    unsigned status = admit(c, io, api_request->key, large_bytes);
+    bytes_fini(&x->response.headers);
+    bytes_fini(&x->response.body);
+    c->saved_state = x->saved_state;
+    if (status == 0) {
+        send_to_core(c, &api_request->rpc, large_bytes, io);
+        return;
+    }
+    if (status == 429) {
+        /* Respond as if the core thread had rejected the request. The connection stays open only
+         * if it is charged to the access key of an earlier request. */
+        struct http_exchange rejected = exchange_of(c, NULL, io);
+        api_request->code = FAILURE_QUOTA_CONNECTIONS;
+        c->context->handlers[c->handler]->build_response(&rejected, api_request);
+        c->framing.keeps_alive = c->framing.keeps_alive && c->has_requested;
+        reply_now(c, &rejected, io);
+    } else {
+        refuse(c, NULL, status, io);
+    }
+    rpc_free(&api_request->rpc);
+}
+
 /* Calls the handler's step() and acts on the result. Takes ownership of q. */
 static void
 step_handler(struct http_conn *c,
@@ -257,9 +323,7 @@ step_handler(struct http_conn *c,
             finish(c, x, io);
         set_state(c, CONN_DELAYED, io);
     } else {
-        c->needs_close_signal = true;
-        send_to_core(c, &q->rpc,
-                     q->text.size > LIMIT_HTTP_SMALL_BYTES ? q->text.size : 0, io);
+        send_admin_request(c, q, io);
     }
 }
 
@@ -280,9 +344,8 @@ identify(struct client_identity *identity,
 static void
 dispatch(struct http_conn *c, const struct http_request *request, struct http_io *io)
 {
-    /* Reject a large request if too many bytes are pending. src/net pauses
-     * authenticated clients long before this limit is reached, but it cannot do so for
-     * the first request of a connection. */
+    /* Reject a large request before it is parsed if too many bytes are pending. Each tenant has a
+     * lower limit, which http_io.admit_cb checks. */
     if (c->context->pending_bytes >= LIMIT_HTTP_PENDING_BYTES &&
         request->body.size > LIMIT_HTTP_SMALL_BYTES) {
         refuse(c, request, 503, io);
@@ -311,14 +374,10 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
         reply_now(c, &x, io);
         return;
     }
-    bytes_fini(&x.response.headers);
-    bytes_fini(&x.response.body);
-    c->saved_state = x.saved_state;
     if (api_has_identity(api_request))
         identify(&api_request->identity, request, io->peer_address);
     api_request->generation = c->credential.generation;
-    send_to_core(c, &api_request->rpc,
-                 large_request_bytes(api_request, &c->saved_state), io);
+    send_api_request(c, &x, api_request, io);
 }
 
 /* --- Parsing --- */
@@ -562,7 +621,9 @@ http_conn_check_access(struct http_conn *c, struct http_io *io)
 {
     if (c->credential.key == KEY_NONE)
         return;
-    if (access_key_of(io->keys, c->credential) == NULL) {
+    if (access_key_of(io->keys, c->credential) == NULL ||
+        (c->charged_key != KEY_NONE &&
+         access_key_by_number(io->keys, c->charged_key) == NULL)) {
         c->is_revoked = true;
         c->framing.keeps_alive = false;
         if (c->state != CONN_WAITING)

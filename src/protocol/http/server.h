@@ -21,6 +21,12 @@ struct http_io {
     size_t begin;      /* Internal: the size of out when parsing began. */
     /* Receives requests and RPC_CLOSED for the core thread. */
     struct mail_list *to_core;
+    /* Decides whether a request of the access key with the number `key` may go to the core thread.
+     * large_bytes is the size of a large request, and 0 for a small one. Returns 0, 429 if the key
+     * is at its max-connections quota, or 503 if the key has too many bytes pending. If admit_cb
+     * is NULL, all requests are admitted. */
+    unsigned (*admit_cb)(void *ctx, uint32_t key, size_t large_bytes);
+    void *admit_ctx;
 };
 
 /* A connection's memory use, for the budgets of src/net. */

@@ -227,6 +227,7 @@ build_api_request(struct smq_request_state *a, struct smq_saved *saved)
         api_request = request_for_queue(a, saved);
     if (api_request == NULL && a->fault.code == SMQ_NONE)
         a->fault.code = SMQ_INTERNAL; /* Out of memory. */
+    api_request_set_actor(api_request, a->key, VIA_SMQ);
     if (api_request != NULL)
         api_request->verdict = a->verdict;
     api_request_set_actor(api_request, a->key, VIA_SMQ);

@@ -88,8 +88,10 @@ check_key(struct stream *s)
     const struct websocket_thread_context *context = s->thread_context;
     const struct websocket_control_options *o = &context->options.control;
     struct access_keys *keys = o->keys_cb(o->context);
-    if (access_log_in(keys, &control_of(s)->login, o->wall_ms_cb(o->context)) != NULL)
-        reply(s, 0);
+    const struct access_key *key =
+        access_log_in(keys, &control_of(s)->login, o->wall_ms_cb(o->context));
+    if (key != NULL)
+        reply(s, s->ops->admit(s, key->number) ? 0 : FAILURE_QUOTA_CONNECTIONS);
     else if (!retry_later(s))
         reply(s, keys->may_be_old ? FAILURE_UNKNOWN : FAILURE_LOGIN);
     access_keys_put(keys);

@@ -63,16 +63,20 @@ START_TEST(a_full_poller_table_evicts_the_least_recently_seen)
 {
     struct leader_queue *lq = leader_queue_of(world_queue(&w));
     const struct client_identity busy = {.name = "busy"};
-    uint64_t number = poller_note_request(w.b, lq, &busy);
+    const struct client_identity bystander = {.name = "bystander"};
+    uint64_t oldest = poller_note_request(w.b, lq, KEY_FIRST + 1, &bystander);
+    uint64_t number = poller_note_request(w.b, lq, KEY_FIRST, &busy);
     for (unsigned i = 0; i < POLLERS_MAX + 10; i++) {
         struct client_identity other = {0};
         snprintf(other.name, sizeof other.name, "%u", i);
-        (void)poller_note_request(w.b, lq, &other);
-        ck_assert_uint_eq(poller_note_request(w.b, lq, &busy), number);
+        (void)poller_note_request(w.b, lq, KEY_FIRST, &other);
+        ck_assert_uint_eq(poller_note_request(w.b, lq, KEY_FIRST, &busy), number);
     }
     ck_assert_uint_eq(w.b->pollers.table.count, POLLERS_MAX);
-    const struct poller *second = poller_next(lq->queue, poller_next(lq->queue, NULL));
-    ck_assert_str_eq(second->identity.name, "11");
+    const struct poller *first = poller_next(lq->queue, NULL);
+    ck_assert_uint_eq(first->number, oldest); /* It belongs to another access key. */
+    const struct poller *third = poller_next(lq->queue, poller_next(lq->queue, first));
+    ck_assert_str_eq(third->identity.name, "12");
 }
 END_TEST
 

@@ -78,6 +78,7 @@ on_request(struct rig *r, struct request *q)
     bool is_login = q->rpc.kind == RPC_LOGIN;
     if (is_login) {
         r->logins++;
+        q->login->login_token.tenant = r->tenant;
         r->last_conn = q->rpc.conn;
         memcpy(r->last_source, q->login->source, LOGIN_SOURCE_BYTES);
     } else {
@@ -254,6 +255,14 @@ rig_close(struct rig *r)
 }
 
 /* --- Actions of the core --- */
+
+void
+rig_set_tenant(struct rig *r, uint64_t tenant)
+{
+    pthread_mutex_lock(&r->lock);
+    r->tenant = tenant;
+    pthread_mutex_unlock(&r->lock);
+}
 
 void
 rig_set_serving(struct rig *r, bool is_serving)

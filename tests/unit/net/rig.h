@@ -49,6 +49,7 @@ struct rig {
     bool holds_logins;
     struct mail_list held;
     uint64_t held_count;
+    uint64_t tenant; /* The tenant to which logins are charged. */
     uint64_t logins;
     uint64_t requests;            /* The number of requests, excluding logins. */
     uint64_t request_bytes_total; /* The total size of the request bodies. */
@@ -69,6 +70,9 @@ void rig_close(struct rig *r);
 
 /* Sets whether the node can serve clients. */
 void rig_set_serving(struct rig *r, bool is_serving);
+
+/* Sets the tenant of later logins. */
+void rig_set_tenant(struct rig *r, uint64_t tenant);
 
 /* Adds or updates a queue in the queue cache. */
 void rig_set_queue(struct rig *r, const struct net_queue *queue);

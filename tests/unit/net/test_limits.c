@@ -131,7 +131,7 @@ END_TEST
 START_TEST(bytes_stored_by_a_protocol_count_as_pending_output)
 {
     struct worker worker = {.counts = {0}};
-    struct conn c = {.worker = &worker};
+    struct conn c = {.worker = &worker, .tenant = &worker.budget.unauthenticated};
     c.stream.state = &c;
     c.stream.stored_bytes = 1000;
     conn_update_output_bytes(&c);

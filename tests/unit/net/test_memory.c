@@ -213,6 +213,34 @@ START_TEST(largest_backlog_is_evicted_at_the_output_budget)
 }
 END_TEST
 
+START_TEST(eviction_spares_the_large_connection_of_a_small_tenant)
+{
+    enum { COUNT = 12, MESSAGES = 40 };
+    static struct client crowd[COUNT];
+    struct client bystander;
+    open_with((struct net_memory){.pending_output_bytes = 2 * MIB});
+    uint64_t conn = subscribe(&bystander, "");
+    for (int i = 0; i < 8; i++) /* Fills the socket buffers. */
+        rig_deliver_body(&rig, &conn, 1, MIB, false);
+    AWAIT(rig_counts(&rig).pending_output_bytes > 0);
+    rig_deliver(&rig, conn, 100 * MESSAGES, 10);
+    rig_set_tenant(&rig, KEY_FIRST);
+    for (int i = 0; i < COUNT; i++) {
+        uint64_t other = subscribe(&crowd[i], "");
+        for (int k = 0; k < 8; k++)
+            rig_deliver_body(&rig, &other, 1, MIB, false);
+        rig_deliver(&rig, other, 40 * MESSAGES, 10);
+    }
+    AWAIT(rig_counts(&rig).dropped_slow_total > 0);
+    for (int i = 0; i < 8 + 100 * MESSAGES; i++)
+        ck_assert_int_eq(client_read(&bystander).opcode, 1);
+    client_free(&bystander);
+    for (int i = 0; i < COUNT; i++)
+        client_free(&crowd[i]);
+    close_all();
+}
+END_TEST
+
 /* Sends the first half of a frame whose payload has size bytes. */
 static void
 send_half(struct client *c, uint8_t first, size_t size)
@@ -240,6 +268,32 @@ START_TEST(large_request_waits_for_memory_and_evicts_an_idle_sender)
     client_expect_close(&silent, 1008);
     client_free(&silent);
     client_free(&well_behaved);
+    close_all();
+}
+END_TEST
+
+/* The first tenant's request is pending and occupies the whole budget, so waiting would not end. */
+START_TEST(large_request_does_not_wait_behind_another_tenant)
+{
+    static uint8_t body[MIB];
+    struct client greedy[2];
+    struct client bystander;
+    open_with((struct net_memory){.pending_request_bytes = MIB});
+    for (int i = 0; i < 2; i++)
+        client_login(&greedy[i], rig.port, "publisher");
+    rig_set_tenant(&rig, KEY_FIRST);
+    client_login(&bystander, rig.port, "publisher");
+    rig_hold(&rig);
+    ck_assert(client_send_frame(&greedy[0], FRAME_BINARY, body, 1000000));
+    rig_await_held(&rig, 1);
+    send_half(&greedy[1], FRAME_BINARY, 100000);
+    ck_assert(client_send_frame(&bystander, FRAME_BINARY, body, 300000));
+    rig_await_held(&rig, 2);
+    rig_release(&rig);
+    client_expect(&bystander, LOGIN_OK);
+    client_free(&bystander);
+    for (int i = 0; i < 2; i++)
+        client_free(&greedy[i]);
     close_all();
 }
 END_TEST
@@ -543,6 +597,28 @@ START_TEST(large_replies_wait_for_the_output_budget)
 }
 END_TEST
 
+START_TEST(large_reply_does_not_wait_behind_another_tenant)
+{
+    struct client admins[4];
+    /* One tenant has space for only one message listing at a time. */
+    open_with((struct net_memory){.pending_output_bytes = 2 * MIB});
+    rig_hold(&rig);
+    for (int i = 0; i < 3; i++)
+        send_as_admin(&admins[i], LONGEST_LIST);
+    rig_await_held(&rig, 1);
+    rig_set_tenant(&rig, KEY_FIRST);
+    send_as_admin(&admins[3], LONGEST_LIST);
+    rig_await_held(&rig, 2);
+    ck_assert_uint_eq(rig_read(&rig, &rig.requests), 2);
+    rig_release(&rig);
+    for (int i = 0; i < 4; i++) {
+        client_expect(&admins[i], LOGIN_OK);
+        client_free(&admins[i]);
+    }
+    close_all();
+}
+END_TEST
+
 START_TEST(a_disconnect_does_not_free_a_reservation)
 {
     struct client admin;
@@ -596,6 +672,9 @@ suite_memory(void)
     tcase_add_test(t, unread_replies_do_not_block_other_clients);
     tcase_add_test(t, unread_replies_count_as_pending_output);
     tcase_add_test(t, large_replies_wait_for_the_output_budget);
+    tcase_add_test(t, eviction_spares_the_large_connection_of_a_small_tenant);
+    tcase_add_test(t, large_request_does_not_wait_behind_another_tenant);
+    tcase_add_test(t, large_reply_does_not_wait_behind_another_tenant);
     tcase_add_test(t, a_disconnect_does_not_free_a_reservation);
     tcase_add_test(t, only_queries_among_the_two_word_commands_reserve_output);
     tcase_add_test(t, memory_of_an_unauthenticated_connection_is_limited);

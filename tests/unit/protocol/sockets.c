@@ -49,11 +49,25 @@ may_copy(struct stream *s)
     return !sockets_of(s)->is_full;
 }
 
+static bool
+admit(struct stream *s, uint64_t tenant)
+{
+    (void)s;
+    (void)tenant;
+    return true;
+}
+
+static uint64_t
+tenant_pending_bytes(struct stream *s)
+{
+    return s->pending_bytes;
+}
+
 void
 sockets_open(struct sockets *s, const struct protocol *protocol, const void *options)
 {
-    static const struct stream_ops ops = {find_queue, log_in, log_out, peer_name,
-                                          may_copy};
+    static const struct stream_ops ops = {
+        find_queue, log_in, log_out, peer_name, may_copy, admit, tenant_pending_bytes};
     memset(s, 0, sizeof(*s));
     s->protocol = protocol;
     s->tick.now_ms = 1000;
