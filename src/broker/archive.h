@@ -9,10 +9,6 @@
 /* The maximum size of one read, unless a single message is larger. */
 #define ARCHIVE_READ_BYTES (256u << 10)
 
-/* Frees disk space by dropping the oldest archive segments across all topics. Stops
- * once it has dropped at least size_bytes bytes or 256 segments, or if no segment is
- * left. Returns the number of bytes dropped. Leader only. */
-uint64_t broker_trim_archives(struct broker *b, uint64_t size_bytes);
 /* Drops the oldest count segments of a topic at an operator's request. The topic must
  * have at least that many. Leader only. */
 void broker_drop_segments(struct broker *b, uint32_t topic, uint32_t count);

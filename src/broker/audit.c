@@ -359,19 +359,6 @@ audit_backlog_drop(struct broker *b,
     finish(b, &d);
 }
 
-void
-audit_space_trims(struct broker *b)
-{
-    broker_set_actor(b, NULL);
-    LIST_FOREACH (node, &b->state->queues) {
-        struct leader_queue *lq =
-            leader_queue_of(CONTAINER_OF(node, struct queue, in_state));
-        if (lq->trim_bytes > 0)
-            audit_trim(b, lq->queue, EVENT_TRIMMED, lq->trim_bytes);
-        lq->trim_bytes = 0;
-    }
-}
-
 /* Returns when the next notification is due, given the number of unreported items and
  * the time of the previous notification. Returns UINT64_MAX if there is nothing to
  * report. */

@@ -47,10 +47,6 @@ void audit_task(struct broker *b,
                 const struct queue *q,
                 const struct queue_task *task,
                 bool is_by_text);
-/* Adds an EVENT_TRIMMED event for each topic whose archive has lost segments since the
- * last call (leader_queue.trim_bytes), and resets that count. Call it after archives
- * were trimmed to free disk space. */
-void audit_space_trims(struct broker *b);
 /* Adds EVENT_TRIMMED or EVENT_DROP for one topic, after the change is applied. */
 void audit_trim(struct broker *b,
                 const struct queue *q,

@@ -54,8 +54,9 @@ left_of(uint64_t max, uint64_t used)
     return max - min(max, used);
 }
 
-/* Returns true if the subscription's dead-letter queue has reached one of its limits. Dead letters
- * always move there, so only the subscription's own messages can still enter it. */
+/* Returns true if the subscription's dead-letter queue has reached one of its limits or its share
+ * of the disk. Dead letters always move there, so only the subscription's own messages can still
+ * enter it. */
 static bool
 has_full_dlq(const struct broker *b, const struct queue *q)
 {
@@ -65,7 +66,9 @@ has_full_dlq(const struct broker *b, const struct queue *q)
         lq->dlq_version = b->state->queue_cache_version;
         lq->dlq = queue_dead_target(b->state, q);
     }
-    return lq->dlq != NULL && queue_is_full_for(lq->dlq, MESSAGE_COST_BYTES);
+    return lq->dlq != NULL &&
+           (queue_is_full_for(lq->dlq, MESSAGE_COST_BYTES) ||
+            (lq->dlq->counts.paged > 0 && !disk_space_allows(b, lq->dlq, 0)));
 }
 
 /* Returns how many more messages and bytes the subscription can accept. The result is
@@ -374,6 +377,15 @@ use_reading(struct broker *b, struct backfill *f, struct step *step)
     return status;
 }
 
+/* Returns true if the backfill must not add to the Raft log because the disks are full. A
+ * subscription without waiting messages still catches up, because the segments that it needs
+ * can be trimmed only afterwards. */
+static bool
+waits_for_disk(const struct broker *b, const struct backfill *f)
+{
+    return b->is_full && (f != &f->lq->backfill || f->lq->queue->waiting.count > 0);
+}
+
 /* Runs one backfill step from step->cursor, which must point to a message in the
  * archive. Returns the delay in ms before the next step, which grows with the time
  * since the last progress. The next step runs earlier if an archive read completes. */
@@ -383,11 +395,11 @@ advance(struct broker *b, struct backfill *f, struct step *step)
     uint64_t now_ms = b->clock.time_ms;
     uint64_t pause_ms = min((now_ms - f->progress_ms) / 2, AGAIN_MAX_MS);
     f->is_full = !step->may_read;
-    if (f->is_full || b->is_full || b->has_memory_pressure)
+    if (f->is_full || waits_for_disk(b, f) || b->has_memory_pressure)
         f->failing_ms = 0; /* The archive is not the cause of this stall. */
     if (f->batch >= b->batches.first || b->is_quiet)
         return 0;
-    if (b->is_full || b->has_memory_pressure)
+    if (waits_for_disk(b, f) || b->has_memory_pressure)
         return AGAIN_MAX_MS;
     if (f->read.state == READ_IDLE && step->may_read &&
         !is_in_queue(f->lq->queue, &f->awaited)) {
@@ -415,8 +427,8 @@ backfill_waits_for(const struct broker *b, const struct backfill *f)
 {
     if (b->clock.time_ms < f->progress_ms + STALLED_MS)
         return NULL;
-    if (b->is_full || b->has_memory_pressure)
-        return b->is_full ? "disk space" : "memory";
+    if (waits_for_disk(b, f) || b->has_memory_pressure)
+        return waits_for_disk(b, f) ? "disk space" : "memory";
     if (has_full_dlq(b, f->lq->queue))
         return "a redrive or purge: the dead-letter queue is full";
     if (f->is_full)

@@ -302,6 +302,8 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     while ((timer = timer_pop(b)) != NULL)
         fire(b, timer);
     page_out_tick(b);
+    if (b->disk.is_trim_due)
+        disk_space_trim(b);
 }
 
 void

@@ -124,6 +124,8 @@ fanout_publish(struct broker *b,
     topic_publish(b->state, q, p, subscription_enqueued_cb, b);
     backfills_on_publish(b, q, p);
     b->batches.copies += t->subscription_count;
+    if (p->location.is_archived)
+        disk_space_archived(b, q, p->encoded.size);
     if (topic_archive_bytes(t) > q->settings[SETTING_ARCHIVE_MAX_BYTES])
         fanout_trim(b, lq);
 }
@@ -132,9 +134,10 @@ fanout_publish(struct broker *b,
 
 /* The record is synced, because nodes delete files when it commits and a power failure
  * must not undo it. */
-static void
-drop_segments(struct broker *b, struct queue *q, uint32_t count)
+uint64_t
+fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count)
 {
+    uint64_t before = topic_archive_bytes(q->topic);
     struct record record;
     record.type = RECORD_TOPIC_TRIM;
     record.queue = q->number;
@@ -142,6 +145,9 @@ drop_segments(struct broker *b, struct queue *q, uint32_t count)
     batch_begin(b, true);
     topic_trim(b->state, q, count);
     batch_add(b, leader_queue_of(q), &record);
+    uint64_t dropped_bytes = before - topic_archive_bytes(q->topic);
+    b->disk.archived_bytes -= (int64_t)dropped_bytes;
+    return dropped_bytes;
 }
 
 void
@@ -159,7 +165,7 @@ fanout_trim(struct broker *b, struct leader_queue *lq)
             break;
     }
     if (count > 0)
-        drop_segments(b, q, count);
+        fanout_drop_segments(b, q, count);
 }
 
 void
@@ -170,51 +176,8 @@ broker_drop_segments(struct broker *b, uint32_t topic, uint32_t count)
     assert(b->is_leading && count > 0);
     batch_pin(b);
     for (; count > LIMIT_BULK_MESSAGES; count -= LIMIT_BULK_MESSAGES)
-        drop_segments(b, q, LIMIT_BULK_MESSAGES);
-    drop_segments(b, q, count);
+        fanout_drop_segments(b, q, LIMIT_BULK_MESSAGES);
+    fanout_drop_segments(b, q, count);
     audit_trim(b, q, EVENT_DROP, before - topic_archive_bytes(q->topic));
     batch_unpin(b);
-}
-
-/* Returns the topic that has the oldest segment, or NULL. */
-static struct queue *
-find_oldest(const struct state *s)
-{
-    struct queue *oldest = NULL;
-    uint64_t oldest_ms = UINT64_MAX;
-    LIST_FOREACH (node, &s->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        const struct topic *t = q->topic;
-        if (t != NULL && t->first < t->count &&
-            t->segments[t->first].last_ms < oldest_ms) {
-            oldest = q;
-            oldest_ms = t->segments[t->first].last_ms;
-        }
-    }
-    return oldest;
-}
-
-/* Each trimmed segment causes one TOPIC_TRIM record and at most one event. */
-BATCH_ASSERT_BOUNDED(2 * TICK_TRIMS_MAX, 1024);
-
-uint64_t
-broker_trim_archives(struct broker *b, uint64_t size_bytes)
-{
-    uint64_t trim_bytes = 0;
-    assert(b->is_leading);
-    if (size_bytes == 0 || find_oldest(b->state) == NULL)
-        return 0;
-    batch_pin(b);
-    for (int i = 0; i < TICK_TRIMS_MAX && trim_bytes < size_bytes; i++) {
-        struct queue *q = find_oldest(b->state);
-        if (q == NULL)
-            break;
-        uint32_t segment_bytes = q->topic->segments[q->topic->first].size_bytes;
-        trim_bytes += segment_bytes;
-        leader_queue_of(q)->trim_bytes += segment_bytes;
-        drop_segments(b, q, 1);
-    }
-    audit_space_trims(b);
-    batch_unpin(b);
-    return trim_bytes;
 }

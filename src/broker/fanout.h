@@ -27,6 +27,9 @@ void fanout_publish(struct broker *b,
                     const struct publish_fields *asked,
                     const struct record_publish *publish,
                     const struct labels *labels);
+/* Drops the oldest count segments of a topic with one record, and returns their total size.
+ * count is 1 to LIMIT_BULK_MESSAGES. */
+uint64_t fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count);
 /* Drops the segments that exceed archive-days or archive-max-bytes. */
 void fanout_trim(struct broker *b, struct leader_queue *lq);
 

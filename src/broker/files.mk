@@ -29,6 +29,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/copy.c src/broker/copy.h \
 	src/broker/dead_letters.c src/broker/dead_letters.h \
 	src/broker/delay.c src/broker/delay.h \
+	src/broker/disk_space.c src/broker/disk_space.h \
 	src/broker/dispatch.c src/broker/dispatch.h \
 	src/broker/events.c src/broker/events.h \
 	src/broker/expiry.c src/broker/expiry.h \

@@ -27,6 +27,7 @@
 #include "broker/batch.h"
 #include "broker/broker.h"
 #include "broker/clock.h"
+#include "broker/disk_space.h"
 #include "broker/dispatch.h"
 #include "broker/events.h"
 #include "broker/failures.h"
@@ -140,6 +141,7 @@ struct leader_queue {
     uint64_t written;
     /* The bytes trimmed from the topic's archive that no event has reported yet. */
     uint64_t trim_bytes;
+    uint64_t trim_event_at_ms; /* The earliest time for the next such event. */
     /* The days on which old statistics rows [0] and usage rows [1] were last
      * deleted. */
     uint64_t trimmed_day[2];
@@ -317,6 +319,7 @@ struct broker {
      * count towards messages_max. */
     uint64_t presettled_bytes;
     struct pager pager;
+    struct disk_budget disk;
     struct reads reads;
     struct list backfills; /* The backfills that have a read. */
 };

@@ -2,6 +2,7 @@
 #include "queue/subscription.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "queue/digest.h"
 #include "queue/record_check.h"
 #include "queue/shared.h"
@@ -73,6 +74,26 @@ subscription_of_dlq(const struct state *s, const struct queue *q)
                    queue_dead_target(s, owner) == q
                ? owner
                : NULL;
+}
+
+uint64_t
+topic_needed_from(const struct topic *t)
+{
+    uint64_t from = TOPIC_NOT_NEEDED;
+    LIST_FOREACH (node, &t->subscriptions) {
+        const struct subscription *sub =
+            CONTAINER_OF(node, struct subscription, in_topic);
+        const struct queue_task *replay = task_running(sub->queue, TASK_REPLAY);
+        if (sub->fields.is_behind)
+            from = min_u64(from, sub->fields.cursor.position);
+        if (replay != NULL)
+            from = min_u64(from, replay->cursor.position);
+    }
+    if (from >= t->end.position)
+        return from == TOPIC_NOT_NEEDED ? from : t->end.position;
+    const struct archive_segment *segment = topic_segment_at(t, from);
+    /* The cursor is before the first segment if the topic's own limits have trimmed it. */
+    return segment != NULL ? segment->start.position : topic_seek(t, 0).position;
 }
 
 const char *

@@ -47,6 +47,12 @@ bool subscription_matches(const struct subscription *sub, const struct labels *l
 /* Returns the number of topic messages that the subscription has not yet reached,
  * whether or not they match its filter. */
 uint64_t subscription_lag(const struct subscription *sub);
+/* The result of topic_needed_from() if no subscription reads from the archive. */
+#define TOPIC_NOT_NEEDED UINT64_MAX
+/* Returns the archive position from which the topic's paused, lagging or replaying
+ * subscriptions need the archive, or TOPIC_NOT_NEEDED if there are none. The position is the
+ * start of a segment or the end of the archive. O(subscriptions of the topic). */
+uint64_t topic_needed_from(const struct topic *t);
 /* Returns "live", "behind" or "paused". */
 const char *subscription_state_name(const struct subscription *sub);
 /* Returns the subscription whose dead-letter queue is q, or NULL if there is none. */

@@ -2,7 +2,7 @@
 #include "replica/archiving.h"
 
 #include "base/mem.h"
-#include "broker/archive.h"
+#include "broker/disk_space.h"
 #include "replica/internal.h"
 #include "store/listing.h"
 
@@ -112,11 +112,19 @@ archiving_restored(struct replica *r)
 
 /* --- Peers --- */
 
+/* Returns true if the report shows less free space than the margin. */
+static bool
+is_short(const struct store_report *report)
+{
+    return report->free_bytes < report->margin_bytes;
+}
+
 /* Returns true if the peers alone form a majority of the voters that has reported
  * intact archives for at least STORAGE_STALLED_MS. If the fault that stalled this node's store
- * also affected those peers, their reports would show it within that time. */
+ * also affected those peers, their reports would show it within that time. If needs_space is
+ * set, peers that are short of disk space do not count. */
 static bool
-is_majority_complete(const struct replica *r)
+is_majority_complete(const struct replica *r, bool needs_space)
 {
     struct rlog_members members;
     uint32_t voters = 0;
@@ -129,66 +137,45 @@ is_majority_complete(const struct replica *r)
             continue;
         voters++;
         complete += peer != NULL && peer->intact_ms != 0 &&
-                    r->now_ms >= peer->intact_ms + STORAGE_STALLED_MS;
+                    r->now_ms >= peer->intact_ms + STORAGE_STALLED_MS &&
+                    !(needs_space && is_short(&peer->report));
     }
     return complete > voters / 2;
 }
 
-/* Returns the largest archive size that a majority of the voters can store.
- *
- * A node limits the result only if it has recently reported that it has no space for
- * another segment. All other nodes count as unlimited. This is deliberately cautious,
- * because trimming is irreversible, and a node can appear too small just because its
- * archive file system is temporarily unmounted. */
-static uint64_t
-majority_capacity(const struct replica *r)
+/* The delay gives the leader time to trim if a majority is short of space. It also ensures that
+ * every valid report of a peer is newer than this node's shortage, so nodes whose disks fill at
+ * the same time never rely on each other. */
+enum store_eviction
+archiving_eviction(const struct replica *r)
 {
-    struct rlog_members members;
-    /* The voters' archive capacities in bytes, in descending order. */
-    uint64_t capacities[RLOG_MEMBERS_MAX] = {UINT64_MAX};
-    uint32_t count = 0;
-    rlog_get_members(r->rlog, &members);
-    for (uint32_t i = 0; i < members.count; i++) {
-        const struct store_report *report =
-            storage_report(r, STORE_ARCHIVE, members.members[i].id);
-        bool is_full = report != NULL && report->capacity_bytes <
-                                             report->file_bytes + ARCHIVE_SEGMENT_BYTES;
-        uint64_t capacity = is_full ? report->capacity_bytes : UINT64_MAX;
-        if (!members.members[i].is_voter)
-            continue;
-        uint32_t at = count++;
-        for (; at > 0 && capacities[at - 1] < capacity; at--)
-            capacities[at] = capacities[at - 1];
-        capacities[at] = capacity;
-    }
-    return capacities[count / 2];
+    uint64_t since_ms = r->archiving.short_since_ms;
+    if (since_ms == 0 || r->now_ms < since_ms + STORAGE_STALLED_MS)
+        return EVICT_NOTHING;
+    return is_majority_complete(r, true) ? EVICT_ANY : EVICT_UNNEEDED;
 }
 
-/* Drops the oldest archive segments until the archives fit on the disks of a majority
- * of the voters. A node's reported capacity does not change when it deletes a file, so
- * an outdated report cannot cause a second trim. */
+/* --- Trimming --- */
+
 static void
-trim_to_capacity(struct replica *r)
+log_trims(struct replica *r)
 {
     char fields[160];
-    uint64_t capacity = majority_capacity(r);
-    uint64_t all = archive_manifest_bytes(r->state);
-    uint64_t dropped =
-        all > capacity ? broker_trim_archives(r->broker, all - capacity) : 0;
+    uint64_t dropped = archiving_trimmed_bytes(r) - r->archiving.logged_trimmed_bytes;
     if (dropped == 0)
         return;
-    r->archiving.trimmed_bytes += dropped;
+    r->archiving.logged_trimmed_bytes += dropped;
     (void)snprintf(fields, sizeof fields,
-                   "bytes=%llu capacity_bytes=%llu consequence=\"the oldest messages "
+                   "bytes=%llu consequence=\"the oldest messages of the largest topics "
                    "cannot be replayed\"",
-                   (unsigned long long)dropped, (unsigned long long)capacity);
+                   (unsigned long long)dropped);
     r->callbacks.event_cb(r->callbacks.ctx, "archive.trimmed", fields);
 }
 
 uint64_t
 archiving_trimmed_bytes(const struct replica *r)
 {
-    return r->archiving.trimmed_bytes;
+    return broker_trimmed_bytes(r->broker);
 }
 
 /* --- Event loop iterations --- */
@@ -198,7 +185,7 @@ archiving_begin_iteration(struct replica *r)
 {
     struct storage *s = &r->stores[STORE_ARCHIVE];
     storage_begin_iteration(r, s);
-    r->archiving.relies_on_peers = s->is_stalled && is_majority_complete(r);
+    r->archiving.relies_on_peers = s->is_stalled && is_majority_complete(r, false);
     if (r->archiving.listing != NULL)
         continue_listing(r);
 }
@@ -206,11 +193,25 @@ archiving_begin_iteration(struct replica *r)
 void
 archiving_watch(struct replica *r)
 {
-    if (!storage_take_poll(r, &r->stores[STORE_ARCHIVE]))
-        return;
-    if (r->phase == PHASE_LEADING)
-        trim_to_capacity(r);
-    if (r->archiving.listing == NULL)
+    struct archiving *a = &r->archiving;
+    struct storage *s = &r->stores[STORE_ARCHIVE];
+    bool is_poll_due = storage_take_poll(r, s);
+    /* The store deletes trimmed files only when it gets the manifest. A flood could fill a
+     * small disk before the next poll. */
+    bool has_trimmed =
+        !replica_is_transferring(r) &&
+        archiving_trimmed_bytes(r) >= a->listed_trimmed_bytes + ARCHIVE_SEGMENT_BYTES;
+    if (a->listing == NULL && (is_poll_due || has_trimmed)) {
+        a->listed_trimmed_bytes = archiving_trimmed_bytes(r);
         begin_listing(r, false);
+    }
+    if (!is_poll_due)
+        return;
+    log_trims(r);
+    /* A user or group quota makes writes fail although the disk has free space. */
+    if (!is_short(&s->status.report) && !s->status.is_failing)
+        a->short_since_ms = 0;
+    else if (a->short_since_ms == 0)
+        a->short_since_ms = r->now_ms;
     (void)storage_poll(r, STORE_ARCHIVE);
 }

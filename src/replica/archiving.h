@@ -1,6 +1,5 @@
 /* Supplies the archive store (replica/storage.h) with the committed entries and the committed
- * manifest, which is the list of archive segments. On the leader, this module also trims the
- * archives to the size that a majority of the disks can store.
+ * manifest, which is the list of archive segments.
  *
  * A node with a stalled archive store relies on its peers, provided that a majority of the
  * voters has intact archives. It then finishes snapshots without waiting for the store. As a
@@ -21,7 +20,12 @@ uint64_t archiving_trimmed_bytes(const struct replica *r);
 
 struct archiving {
     bool relies_on_peers;
-    uint64_t trimmed_bytes;
+    /* The time since which this node has had less free space than the margin or has failed
+     * to write, or 0. */
+    uint64_t short_since_ms;
+    /* The values of archiving_trimmed_bytes() at the last log event and the last listing. */
+    uint64_t logged_trimmed_bytes;
+    uint64_t listed_trimmed_bytes;
     /* A job that will pass the archive store a copy of the manifest (the list of
      * archive segments), or NULL. A leader's manifest includes uncommitted changes, so
      * the job is held here until the batch with the number `batch` commits. */
@@ -50,8 +54,11 @@ void archiving_restored(struct replica *r);
  * active. */
 void archiving_begin_iteration(struct replica *r);
 
-/* Does the periodic archive work: trims the archives if this node leads, sends the manifest
- * to the store, and polls the store's status. Call it after broker_tick(), and only while
+/* Returns which files the archive store may evict now. */
+enum store_eviction archiving_eviction(const struct replica *r);
+
+/* Does the periodic archive work: sends the manifest to the store, logs trims, and polls the
+ * store's status. Call it after broker_tick(), and only while
  * the store is active. */
 void archiving_watch(struct replica *r);
 

@@ -95,6 +95,8 @@ struct replica {
     /* The earliest time at which leadership may be transferred to a node with a better
      * disk. */
     uint64_t move_at_ms;
+    uint64_t space_at_ms;      /* When the broker next learns the free disk space. */
+    uint64_t space_lead_count; /* The value of lead_count when it last did. */
     /* The log index that the snapshot requested by replica_request_snapshot() must at
      * least cover, or 0 if there is no request. */
     uint64_t snapshot_floor;
@@ -178,6 +180,10 @@ enum status serving_receive(struct replica *r,
 /* Checks the last snapshot's result and, on the leader, reacts to full or slow disks.
  * Call it in each iteration. */
 void replica_watch_disk(struct replica *r);
+
+/* Tells the broker the free disk space, a few times a second and when this node has become the
+ * leader. Call it in each iteration before broker_tick(). */
+void replica_watch_space(struct replica *r);
 
 /* Returns true if a snapshot should begin. Extends snapshotter_is_due() with requested
  * snapshots, full disks and the retry delay. */

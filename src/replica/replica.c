@@ -349,6 +349,7 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
     if (r->stores[STORE_ARCHIVE].is_active)
         archiving_begin_iteration(r);
     try_epoch(r);
+    replica_watch_space(r);
     broker_set_quiet(r->broker, r->snapshotter.is_wanted);
     if (r->phase == PHASE_LEADING && !replica_is_transferring(r)) {
         broker_set_slowed(r->broker, r->time.is_slowed);

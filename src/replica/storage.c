@@ -388,6 +388,8 @@ storage_poll(struct replica *r, enum store_kind kind)
     view->index = r->last_applied;
     if (kind == STORE_BACKLOG && log.is_full)
         view->peer_ahead = find_peer_ahead(r, view);
+    if (kind == STORE_ARCHIVE)
+        view->eviction = archiving_eviction(r);
     job->seq = ++s->polls;
     storage_post(s, job);
     return s->polls;

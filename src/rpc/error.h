@@ -143,8 +143,8 @@ enum failure_kind {
     X(FAILURE_INTERNAL, 500, SERVER, "Internal error.")                                \
     X(FAILURE_NO_MEMORY, 501, SERVER, "Out of memory.")                                \
     X(FAILURE_NO_DISK_SPACE, 502, SERVER,                                              \
-      "The cluster is out of disk space. Retry after an operator has freed some "      \
-      "space.")                                                                        \
+      "The cluster is out of disk space, or this queue or topic has used its share "   \
+      "of it. Retry after its messages were consumed or an operator has freed space.")                                                                    \
     X(FAILURE_LOGINS, 503, SERVER, "Too many logins are pending. Reconnect later.")    \
     X(FAILURE_UNKNOWN, 504, SERVER, "Unknown failure.")                                \
     X(FAILURE_NOT_SAVED, 505, SERVER,                                                  \

@@ -3,9 +3,12 @@
  * The store extracts the topic messages from committed log entries, and learns the sizes
  * and checksums of its segments from periodic listings.
  *
- * If the disk is nearly full, the store deletes its own oldest files and fetches them again
- * when it has space. One full disk therefore neither stops that node's Raft log nor
- * shortens the cluster's archive. */
+ * If the disk is nearly full, the store deletes the oldest files of its largest topics, and
+ * fetches them again when it has space. One full disk therefore neither stops that node's Raft
+ * log nor shortens the cluster's archive. All nodes would choose the same files, so a node
+ * deletes a file that a subscription needs only if its peers can keep theirs. */
+#include "base/mem.h"
+#include "base/minmax.h"
 #include "queue/topic.h"
 #include "store/internal.h"
 
@@ -41,7 +44,6 @@ gather_entry(struct segment_store *k, struct slice entry)
     while (entry_next_archived(&reader, &record)) {
         struct stored_segment *s = write_target(
             k, (struct segment_name){record.topic, record.location.segment});
-        s->listed.last_ms = reader.timestamp_ms;
         if (!would_corrupt(s, &record))
             write_gather(k, s, record.location.offset, record.encoded);
     }
@@ -57,14 +59,63 @@ archive_write(struct segment_store *k, const struct store_entry *entries, size_t
 
 /* --- Eviction --- */
 
-/* Returns a segment's rank for eviction. The segment with the lowest rank is evicted
- * first, which is normally the oldest. Segments that the broker has recently read are
- * evicted last, least recently read first. */
-static uint64_t
-retention_priority(const struct segment_store *k, const struct stored_segment *s)
+/* A file that may be evicted. The fields after `segment` rank it, most significant first. */
+struct victim {
+    struct stored_segment *segment;
+    /* The segment's wanted_until_ms if the broker has recently read it, otherwise 0. Such
+     * segments are evicted last, least recently read first. */
+    uint64_t wanted_until_ms;
+    bool is_needed;       /* True if a subscription may still need the segment. */
+    uint64_t topic_bytes; /* The size of all files of the segment's topic. */
+};
+
+static bool
+is_evicted_before(const struct victim *a, const struct victim *b)
 {
-    return k->now_ms < s->wanted_until_ms ? s->wanted_until_ms | UINT64_C(1) << 63
-                                          : s->listed.last_ms;
+    if (a->wanted_until_ms != b->wanted_until_ms)
+        return a->wanted_until_ms < b->wanted_until_ms;
+    if (a->is_needed != b->is_needed)
+        return b->is_needed;
+    return a->topic_bytes > b->topic_bytes;
+}
+
+/* Returns the segment after s if it belongs to the same topic, otherwise NULL. */
+static struct stored_segment *
+next_of_topic(const struct stored_segment *s)
+{
+    struct stored_segment *next = segment_of(tree_next(&s->in_segments));
+    return next != NULL && next->listed.name.queue == s->listed.name.queue ? next
+                                                                           : NULL;
+}
+
+/* Replaces *best with each file of the topic that must be evicted before it. Bytes that are newer
+ * than the last listing count as needed, because a subscription may have been paused since.
+ *
+ * Unless the peers have copies, this spares the small topics that the leader does not trim. A
+ * failed write shows that less space is free than measured, so no topic is small then. */
+static void
+find_victim(const struct segment_store *k,
+            const struct listed_topic *t,
+            const struct stored_segment *failed,
+            struct victim *best)
+{
+    struct stored_segment *first = segment_from(k, (struct segment_name){t->number, 0});
+    struct victim v = {0};
+    if (first == NULL || first->listed.name.queue != t->number)
+        return;
+    for (const struct stored_segment *s = first; s != NULL; s = next_of_topic(s))
+        v.topic_bytes += s->file_bytes;
+    bool is_small = failed == NULL && v.topic_bytes <= space_small_bytes(k);
+    for (struct stored_segment *s = first; s != NULL; s = next_of_topic(s)) {
+        v.segment = s;
+        v.wanted_until_ms = k->now_ms < s->wanted_until_ms ? s->wanted_until_ms : 0;
+        v.is_needed =
+            s->listed.name.id + max_u64(s->end, s->file_bytes) > t->needed_from;
+        if (s->file_bytes > 0 && s != failed &&
+            (k->view.eviction == EVICT_ANY || (!v.is_needed && !is_small)) &&
+            (best->segment == NULL || is_evicted_before(&v, best)))
+            *best = v;
+    }
 }
 
 /* Returns true if the segment must not be evicted, because the broker is reading it and
@@ -79,16 +130,12 @@ is_exempt_from_eviction(const struct segment_store *k, const struct stored_segme
 }
 
 uint64_t
-archive_evict(struct segment_store *k, const struct stored_segment *spared)
+archive_evict(struct segment_store *k, const struct stored_segment *failed)
 {
-    struct stored_segment *oldest = NULL;
-    for (struct tree_node *n = tree_first(&k->segments); n != NULL; n = tree_next(n)) {
-        struct stored_segment *s = segment_of(n);
-        if (s->file_bytes > 0 && s != spared &&
-            (oldest == NULL ||
-             retention_priority(k, s) < retention_priority(k, oldest)))
-            oldest = s;
-    }
+    struct victim best = {0};
+    for (size_t i = 0; i < k->topic_count && k->view.eviction != EVICT_NOTHING; i++)
+        find_victim(k, &k->topics[i], failed, &best);
+    struct stored_segment *oldest = best.segment;
     if (oldest == NULL || is_exempt_from_eviction(k, oldest))
         return 0;
     uint64_t size = oldest->file_bytes;
@@ -125,10 +172,13 @@ static void
 list(struct segment_store *k, const struct store_listing *listing)
 {
     struct segment_name from = {0, 0};
+    k->topic_count = listing->topic_count;
+    k->topics = mem_realloc(k->topics, k->topic_count * sizeof *k->topics);
     for (size_t i = 0; i < listing->topic_count; i++) {
         const struct listed_topic *t = &listing->topics[i];
         drop_between(k, from, (struct segment_name){t->number, t->start});
         from.queue = t->number + 1;
+        k->topics[i] = *t;
     }
     drop_between(k, from, (struct segment_name){listing->next_queue, 0});
     for (size_t i = 0; i < listing->segment_count; i++) {

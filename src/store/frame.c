@@ -13,6 +13,8 @@ store_frame_encode(const struct store_frame *frame)
         bytes_put_u64(&out, frame->report.missing);
         bytes_put_u64(&out, frame->report.lost);
         bytes_put_u64(&out, frame->report.index);
+        bytes_put_u64(&out, frame->report.free_bytes);
+        bytes_put_u64(&out, frame->report.margin_bytes);
     } else {
         bytes_put_u32(&out, frame->segment.name.queue);
         bytes_put_u64(&out, frame->segment.name.id);
@@ -37,6 +39,8 @@ get_report(struct reader *r, struct store_report *report)
     report->missing = read_u64(r);
     report->lost = read_u64(r);
     report->index = read_u64(r);
+    report->free_bytes = read_u64(r);
+    report->margin_bytes = read_u64(r);
 }
 
 static void

@@ -138,8 +138,8 @@ struct store_rules {
     /* If true, a read of a lost segment returns zeros for the bytes that the file lacks.
      * Otherwise that read fails. */
     bool pads_lost;
-    /* If true, the store deletes files and abandons writes when its disk is full.
-     * Otherwise it keeps everything and reports that it is full. */
+    /* If true, the store deletes files and abandons writes when its disk is full, within
+     * invariant K5 in store.h. Otherwise it keeps everything and reports that it is full. */
     bool may_evict;
     /* The free disk space that a fetch must leave, in sixteenths of
      * space_margin_bytes(). */
@@ -171,6 +171,9 @@ struct segment_store {
     struct tree segments; /* The segments, ordered by name. */
     uint64_t counts[SEGMENT_STATES];
     uint8_t buffer[STORE_BUFFER_BYTES]; /* A scratch buffer for reads. */
+    /* Archives only. The topics of the last listing, in ascending order of queue number. */
+    struct listed_topic *topics;
+    size_t topic_count;
     /* The following fields belong to write.c, which writes and fsyncs segments. */
     struct gather *gathers; /* The writes that the current job has collected. */
     struct bytes gathered;
@@ -345,6 +348,10 @@ uint64_t write_retry_step(struct segment_store *k);
 /* Frees the failed writes without retrying them. */
 void write_drop_retries(struct segment_store *k);
 
+/* Abandons all failed writes, so that they no longer delay sync jobs. Their segments must be
+ * fetched from peers. */
+void write_abandon_failed(struct segment_store *k);
+
 /* Frees the failed writes, the pending sync job and the write buffer. */
 void write_fini(struct segment_store *k);
 
@@ -450,10 +457,13 @@ bool space_is_full(struct segment_store *k);
 /* Returns the total bytes that the store may use, or UINT64_MAX if that is unknown. */
 uint64_t space_capacity_bytes(const struct segment_store *k);
 
-/* Deletes the oldest archive file to free disk space, but never the file of the segment
- * `spared`, which may be NULL. Returns the size of the deleted file, or 0 if none was
- * deleted. */
-uint64_t archive_evict(struct segment_store *k, const struct stored_segment *spared);
+/* Returns the size up to which the files of one topic count as small. */
+uint64_t space_small_bytes(const struct segment_store *k);
+
+/* Deletes the oldest archive file of the largest topic to free disk space, as far as invariant
+ * K5 in store.h allows. `failed` is the segment that could not be written, or NULL. Its file is
+ * never deleted. Returns the size of the deleted file, or 0 if none was deleted. */
+uint64_t archive_evict(struct segment_store *k, const struct stored_segment *failed);
 
 /* Evicts one file if the disk is nearly full. */
 uint64_t space_step(struct segment_store *k);

@@ -36,6 +36,8 @@ struct listed_topic {
     /* The topic's archive covers the byte offsets from `start` up to `end`. */
     uint64_t start;
     uint64_t end;
+    /* No subscription needs the archive before this byte offset, which is at most `end`. */
+    uint64_t needed_from;
 };
 
 /* A listing is a copy of a committed manifest, which tells the store which segments it
@@ -62,6 +64,16 @@ struct store_listing {
     uint64_t index;
 };
 
+/* The files that an archive store may evict if its disk is nearly full. */
+enum store_eviction {
+    /* The shortage is recent, and the leader may still resolve it by trimming. */
+    EVICT_NOTHING,
+    /* The store may evict the files of large topics that no subscription needs. */
+    EVICT_UNNEEDED,
+    /* A majority of the voters has enough space and intact archives. */
+    EVICT_ANY,
+};
+
 /* The core thread's view of the cluster. */
 struct store_view {
     uint64_t peers[LIMIT_PEERS]; /* The connected peers. */
@@ -77,6 +89,7 @@ struct store_view {
      * (store/reclaim.c). It is 0 if there is no such peer or this node's disk is not
      * full. */
     uint64_t peer_ahead;
+    enum store_eviction eviction; /* Archives only. */
 };
 
 /* The status of a store that a node reports to its peers. */
@@ -90,6 +103,9 @@ struct store_report {
     uint64_t missing;
     uint64_t lost;
     uint64_t index; /* The log index of the manifest to which those numbers refer. */
+    uint64_t free_bytes; /* The free space of the store's file system. */
+    /* The space that should remain free (store/space.c), or 0 if the disk is unknown. */
+    uint64_t margin_bytes;
 };
 
 #define STORE_LOST_NAMES 16

@@ -3,7 +3,9 @@
 #include "store/listing.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "queue/backlog.h"
+#include "queue/subscription.h"
 
 #include <stdlib.h>
 
@@ -44,13 +46,15 @@ archive_listing_make(const struct state *s,
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->topic == NULL)
             continue;
-        const struct listed_topic t = {q->number, topic_seek(q->topic, 0).position,
-                                       q->topic->end.position};
+        const struct listed_topic t = {
+            q->number, topic_seek(q->topic, 0).position, q->topic->end.position,
+            min_u64(topic_needed_from(q->topic), q->topic->end.position)};
         while (at < previous_count && previous[at].number < t.number)
             at++;
         bool is_previous = at < previous_count && previous[at].number == t.number;
-        same_count +=
-            is_previous && previous[at].start == t.start && previous[at].end == t.end;
+        same_count += is_previous && previous[at].start == t.start &&
+                      previous[at].end == t.end &&
+                      previous[at].needed_from == t.needed_from;
         put_segments(&segments, q,
                      is_previous && previous[at].end > t.start ? previous[at].end
                                                                : t.start);

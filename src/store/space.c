@@ -1,12 +1,13 @@
 /* Limits the disk usage of a store, so that space remains for the Raft log.
  *
- * The limits are fractions of a margin, which is 1 GiB on all but small disks. They make
- * the archives give up their space before the backlogs are affected:
+ * The limits are fractions of a margin, which is 1 GiB on all but small disks. The leader
+ * trims archives and rejects publishes to keep the margin free on a majority of the nodes
+ * (broker/disk_space.h). The limits matter if a node has a smaller disk than the others, or if
+ * other data fills the disk:
  *
  *   Free space   Effect
- *   below 16/16  The leader trims the archives if this applies to a majority of the nodes.
  *   below 14/16  The archive store fetches only the segments that the broker reads.
- *   below 12/16  The archive store evicts its oldest files and fetches them again later.
+ *   below 12/16  The archive store evicts files and fetches them again later.
  *   below  8/16  The backlog store reports a full disk, until 9/16 are free again. If this
  *                applies to a majority of the nodes, publishes and page-out stop.
  *   below  4/16  The backlog store fetches only the segments that the broker reads.
@@ -14,6 +15,7 @@
  * Without the gap between the limits for fetching and evicting, every snapshot would cause
  * a file to be evicted and fetched again. Committed bytes are written regardless of these
  * limits. */
+#include "base/minmax.h"
 #include "store/internal.h"
 
 #define MARGIN_BYTES     (UINT64_C(1) << 30)
@@ -22,6 +24,9 @@
 #define MARGIN_DIVISOR   3
 #define EVICT_SIXTEENTHS 12
 #define FULL_SIXTEENTHS  8
+/* The leader does not trim an archive that is smaller than 1/SMALL_DIVISOR of the free space
+ * above a quarter of the margin (broker/disk_space.c). */
+#define SMALL_DIVISOR    128
 #define REFRESH_MS       100
 
 uint64_t
@@ -59,6 +64,12 @@ bool
 space_needs_eviction(const struct segment_store *k)
 {
     return k->rules->may_evict && !leaves_free(k, EVICT_SIXTEENTHS, 0);
+}
+
+uint64_t
+space_small_bytes(const struct segment_store *k)
+{
+    return excess_u64(k->space.free_bytes, space_margin_bytes(k) / 4) / SMALL_DIVISOR;
 }
 
 bool

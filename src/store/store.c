@@ -31,6 +31,7 @@ segment_store_free(struct segment_store *k)
         segment_free(k, segment_of(tree_first(&k->segments)));
     write_fini(k);
     store_job_free(k->required.job);
+    mem_free(k->topics);
     mem_free(k);
 }
 
@@ -59,7 +60,11 @@ update_status(struct segment_store *k,
     k->is_view_outdated = false;
     reclaim_query(k);
     space_refresh(k);
+    if (view->eviction == EVICT_ANY && space_needs_eviction(k))
+        write_abandon_failed(k);
     *status = k->status;
+    status->report.free_bytes = k->space.free_bytes;
+    status->report.margin_bytes = space_margin_bytes(k);
     status->report.capacity_bytes = space_capacity_bytes(k);
     status->report.suspect = k->counts[SEGMENT_SUSPECT];
     status->report.missing = k->counts[SEGMENT_MISSING];

@@ -27,6 +27,8 @@
  * - K4: When a snapshot is installed, each segment that differs from its manifest is
  *   verified again or deleted. The node may have written entries that the cluster has
  *   since lost in a power failure.
+ * - K5: An archive store evicts or abandons bytes that a subscription may still need only if a
+ *   majority of the voters has intact archives and enough space to keep them.
  *
  * The caller supplies the time and the file operations (store/files.h). All functions
  * run on one thread. */

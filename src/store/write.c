@@ -41,6 +41,17 @@ write_drop_retries(struct segment_store *k)
 }
 
 void
+write_abandon_failed(struct segment_store *k)
+{
+    write_drop_retries(k);
+    for (struct tree_node *n = tree_first(&k->segments);
+         n != NULL && k->failed_write_count > 0; n = tree_next(n)) {
+        segment_of(n)->retries = 0;
+        write_set_failed(k, segment_of(n), false);
+    }
+}
+
+void
 write_fini(struct segment_store *k)
 {
     write_drop_retries(k);
@@ -119,15 +130,15 @@ write_bytes(struct segment_store *k,
 
 /* Records a failed write or fsync of a segment. Returns false if the bytes are abandoned.
  *
- * A store that may evict abandons the bytes if the disk is full, because waiting for them
- * would prevent the snapshot that trims the Raft log. In all other cases, the Raft log is
+ * An archive store abandons the bytes if the disk is full and its peers have them, because
+ * waiting would prevent the snapshot that trims the Raft log. In all other cases, the Raft log is
  * retained. The node can then write the bytes at its next start if neither a retry nor a
  * fetch from a peer succeeds. */
 static bool
 record_failure(struct segment_store *k, struct stored_segment *s, enum status reason)
 {
     segment_mark_suspect(k, s, s->end);
-    if (reason == ST_FULL && k->rules->may_evict)
+    if (reason == ST_FULL && k->view.eviction == EVICT_ANY)
         return false;
     write_set_failed(k, s, true);
     return true;
@@ -338,7 +349,7 @@ write_sync_step(struct segment_store *k)
         return STORE_NEVER;
     bool is_durable =
         k->failed_write_count == 0 && k->files.sync_names(k->files.ctx) == ST_OK;
-    if (!is_durable && !space_needs_eviction(k))
+    if (!is_durable && !(k->view.eviction == EVICT_ANY && space_needs_eviction(k)))
         return k->now_ms + RETRY_MS;
     k->callbacks.return_cb(k->callbacks.ctx, k->sync);
     k->sync = NULL;

@@ -2,13 +2,18 @@
  * files. Each store's thread is modelled. It processes jobs after each iteration of the
  * node's event loop, and an fsync keeps it busy for a random time. The backlog is on
  * the same disk as the log, so it is also affected when that disk is stalled, slow, full
- * or failing. */
+ * or failing. The archive shares only the lack of space. */
 #include "archive.h"
 
 #include "base/mem.h"
 #include "disk.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
 #include "store/store.h"
 #include "tests/unit/store/memfiles.h"
+
+#include <stdio.h>
+#include <string.h>
 
 #define SYNC_US           20000
 #define DISTURBED_SYNC_US 1000000
@@ -37,11 +42,38 @@ give_cb(void *ctx, struct store_job *job)
     mail_list_add(&a->done, &job->mail);
 }
 
+/* Checks that another node still has a copy if node n has evicted a segment that
+ * a subscription needs. */
+static void
+check_eviction(const struct sim_node *n, const char *fields)
+{
+    struct sim *s = n->sim;
+    char file[SEGMENT_FILE_BYTES];
+    struct segment_name name;
+    if (sscanf(fields, "file=%s", file) != 1 || !segment_name_parse(file, &name))
+        sim_violation(s, "an eviction names no file: %s", fields);
+    const struct queue *q = state_queue(replica_state(n->replica), name.queue);
+    if (q == NULL || name.id < topic_needed_from(q->topic))
+        return;
+    for (uint32_t i = 1; i <= s->node_count; i++) {
+        const struct sim_archive *other = s->nodes[i].archive;
+        for (const struct memfile *f =
+                 other == NULL ? NULL : other->stores[STORE_ARCHIVE].files.first;
+             f != NULL; f = f->next)
+            if (segment_name_compare(f->name, name) == 0 && f->bytes.size > 0)
+                return;
+    }
+    sim_violation(s, "topic-retention: node %u evicts the last copy of %s", n->id,
+                  file);
+}
+
 static void
 event_cb(void *ctx, const char *event, const char *fields)
 {
     struct sim_node *n = ((struct sim_store *)ctx)->node;
     sim_log(n->sim, "n%u %s %s", n->id, event, fields);
+    if (strcmp(event, "archive.evicted") == 0)
+        check_eviction(n, fields);
 }
 
 static void
@@ -99,8 +131,23 @@ sim_archive_open(struct sim_node *n, enum store_kind kind)
     return (struct store_worker){post, take, a, a->files.first != NULL};
 }
 
-/* Applies the faults of the log's disk to the backlog files. A disk that has just become full
- * still has space for a few small appends. */
+/* Makes the store's disk full while the log's disk is. A disk that has just become full still has
+ * space for a few small appends. */
+static void
+apply_full(struct sim *s, struct sim_store *a)
+{
+    struct memfiles *files = &a->files;
+    if (s->now_us >= a->node->disk->full_until_us) {
+        files->total_bytes = 0;
+    } else if (files->total_bytes == 0) {
+        files->other_bytes = 1u << 30;
+        files->total_bytes = files->other_bytes + sim_range(s, 0, 2000);
+        for (const struct memfile *f = files->first; f != NULL; f = f->next)
+            files->total_bytes += f->bytes.size;
+    }
+}
+
+/* Applies the faults of the log's disk to the backlog files. */
 static void
 apply_faults(struct sim *s, struct sim_store *a)
 {
@@ -111,14 +158,7 @@ apply_faults(struct sim *s, struct sim_store *a)
     /* A node that waits for its backlog may never reach the fsync of the log that ends this
      * fault. */
     files->fails_syncs = a->node->is_failing && !s->is_healed;
-    if (s->now_us >= d->full_until_us) {
-        files->total_bytes = 0;
-    } else if (files->total_bytes == 0) {
-        files->other_bytes = 1u << 30;
-        files->total_bytes = files->other_bytes + sim_range(s, 0, 2000);
-        for (const struct memfile *f = files->first; f != NULL; f = f->next)
-            files->total_bytes += f->bytes.size;
-    }
+    apply_full(s, a);
 }
 
 static uint64_t
@@ -145,6 +185,7 @@ uint64_t
 sim_archive_work(struct sim *s, struct sim_node *n)
 {
     apply_faults(s, &n->archive->stores[STORE_BACKLOG]);
+    apply_full(s, &n->archive->stores[STORE_ARCHIVE]);
     uint64_t archive_ms = work(s, &n->archive->stores[STORE_ARCHIVE]);
     uint64_t backlog_ms = work(s, &n->archive->stores[STORE_BACKLOG]);
     return archive_ms < backlog_ms ? archive_ms : backlog_ms;

@@ -8,8 +8,10 @@
  *   topic-one-queue  A message is either in the subscription or in its dead-letter queue.
  *   topic-key-order  A message waits for earlier messages of its key, and all
  *                    subscriptions are drained at the end.
+ *   topic-retention  A full disk never drops a segment that a subscription or replay has yet
+ *                    to read.
  *
- * Gaps are allowed only if a full disk has forced the archive to drop messages. */
+ * A subscription may lack only the messages that were trimmed before it was created. */
 #include "topics.h"
 
 #include "queue/subscription.h"
@@ -20,17 +22,12 @@
 
 #include <inttypes.h>
 
+/* Returns true if the message may have been trimmed before the subscription was created. The
+ * time of a message is 0 until a consumer has received it. */
 static bool
-has_lost_archive(struct sim *s)
+is_before_start(const struct news *news, enum news_role role, uint64_t number)
 {
-    for (uint32_t i = 1; i <= s->node_count; i++) {
-        const struct queue *q =
-            s->nodes[i].is_alive
-                ? news_queue(replica_state(s->nodes[i].replica), NEWS_PUBLISHER)
-                : NULL;
-        s->news->has_lost |= q != NULL && q->topic->since_ms != q->created_ms;
-    }
-    return s->news->has_lost && s->counts.faults[FAULT_FULL] > 0;
+    return news->messages[number].received_ms < news->start_ms[role];
 }
 
 static bool
@@ -53,7 +50,7 @@ check_no_gap(struct sim *s, enum news_role role, bool is_replayed, uint64_t numb
     uint64_t last = s->news->streams[role][is_replayed][number % NEWS_KEYS].last;
     for (; number > last + NEWS_KEYS; number -= NEWS_KEYS)
         if (is_wanted(s->news, role, is_replayed, number - NEWS_KEYS) &&
-            !has_lost_archive(s))
+            (is_replayed || !is_before_start(s->news, role, number - NEWS_KEYS)))
             sim_violation(s, "topic-no-gap: %s did not receive %st%" PRIu64,
                           news_name(role), is_replayed ? "the replayed " : "",
                           number - NEWS_KEYS);
@@ -131,11 +128,27 @@ count_copies(const struct queue *q, uint8_t *copies)
         copies[get_u64(m->body->data) % (NEWS_MESSAGES + 1)]++;
 }
 
+/* The limits of the topic "news" never trim its archive, so every trim is for disk space. */
+static void
+check_retention(struct sim *s, const struct queue *q)
+{
+    const struct subscription_fields *fields = &q->subscription->fields;
+    const struct queue_task *replay = task_running(q, TASK_REPLAY);
+    uint64_t first = topic_seek(q->subscription->topic->topic, 0).sequence;
+    if (fields->missed > 0 || (fields->is_behind && fields->cursor.sequence < first) ||
+        (replay != NULL && replay->cursor.sequence < first))
+        sim_violation(s, "topic-retention: %s needs messages before t%" PRIu64, q->name,
+                      first);
+}
+
 void
 topics_check_state(struct sim *s, const struct sim_node *n)
 {
     const struct state *state = replica_state(n->replica);
     uint8_t copies[NEWS_MESSAGES + 1] = {0};
+    for (enum news_role role = 0; role < NEWS_SUBSCRIPTIONS; role++)
+        if (news_queue(state, role) != NULL)
+            check_retention(s, news_queue(state, role));
     const struct queue *q = news_queue(state, NEWS_LATE);
     if (q == NULL)
         return;
@@ -145,13 +158,12 @@ topics_check_state(struct sim *s, const struct sim_node *n)
      * has confirmed. Its sequence numbers then differ from the message numbers, until
      * it rolls that uncommitted publish back. */
     bool is_deposed = n->epoch != 0 && n->epoch < s->epoch_count;
-    bool may_have_gaps = has_lost_archive(s) || is_deposed;
     uint64_t end =
         q->subscription->topic->topic->end.sequence - subscription_lag(q->subscription);
     for (uint64_t number = 1; number < end && number <= NEWS_MESSAGES; number++)
         if (copies[number] > 1 ||
             (copies[number] == 0 && !s->news->messages[number].may_be_deleted &&
-             !may_have_gaps))
+             !is_deposed && !is_before_start(s->news, NEWS_LATE, number)))
             sim_violation(s, "topic-one-queue: t%" PRIu64 " is in %u queues", number,
                           copies[number]);
 }
@@ -179,9 +191,7 @@ topics_finish(struct sim *s, const struct state *state)
                           " messages, and is %" PRIu64 " behind",
                           q->name, q->counts.messages,
                           subscription_lag(q->subscription));
-        if (task != NULL && task->state != TASK_FINISHED &&
-            !has_met_full_disk(s, task) &&
-            (task->state == TASK_RUNNING || !has_lost_archive(s)))
+        if (task != NULL && task->state != TASK_FINISHED && !has_met_full_disk(s, task))
             sim_violation(s, "topic-no-gap: the task of %s has not finished", q->name);
         for (uint64_t i = 1; role != NEWS_LATE && i <= NEWS_KEYS; i++) {
             check_no_gap(s, role, false, s->news->confirmed + i);

@@ -38,7 +38,10 @@ create_topics(struct broker *b)
 }
 
 static void
-subscribe(struct broker *b, const struct queue *topic, enum news_role role)
+subscribe(struct sim *s,
+          struct broker *b,
+          const struct queue *topic,
+          enum news_role role)
 {
     struct subscription_spec spec = {
         .queue.name = slice_from_text(news_name(role)),
@@ -53,6 +56,8 @@ subscribe(struct broker *b, const struct queue *topic, enum news_role role)
         spec.queue.settings[SETTING_MAX_MESSAGES] = 4;
     if (role == NEWS_ODD)
         spec.filter = (struct filter){"odd", ""};
+    if (spec.from_ms != topic->created_ms && spec.from_ms > s->news->start_ms[role])
+        s->news->start_ms[role] = spec.from_ms;
     (void)!broker_create_subscription(b, &spec);
 }
 
@@ -92,7 +97,7 @@ operate(struct sim *s, struct sim_node *n)
     if (topic == NULL)
         create_topics(b);
     else if (q == NULL && (role != NEWS_LATE || s->news->confirmed > 10))
-        subscribe(b, topic, role);
+        subscribe(s, b, topic, role);
     else if (role == NEWS_SMALL)
         (void)!broker_set_paused(b, q, !s->is_healed && sim_chance(s, 150));
     else if (role == NEWS_ODD && !s->is_healed)

@@ -5,6 +5,7 @@
 #include "broker/topics.h"
 #include "mutant.h"
 #include "queue/undo_records.h"
+#include "replica/archiving.h"
 
 WRAPPED(filter_passes);
 WRAPPED(queue_replay);
@@ -12,6 +13,8 @@ WRAPPED(backfill_replay);
 WRAPPED(subscription_matches);
 WRAPPED(subscription_defaults);
 WRAPPED(topic_undo);
+WRAPPED(topic_needed_from);
+WRAPPED(archiving_eviction);
 
 bool
 __wrap_filter_passes(const struct filter *filter, const struct labels *labels)
@@ -70,4 +73,18 @@ __wrap_topic_undo(const struct undo_record *note)
     changed.topic.crc += mutant_breaks(BROKEN_MANIFEST);
     changed.topic.account += mutant_breaks(BROKEN_ACCOUNT_UNDO);
     __real_topic_undo(&changed);
+}
+
+uint64_t
+__wrap_topic_needed_from(const struct topic *t)
+{
+    return mutant_breaks(BROKEN_TRIM_NEEDED) ? TOPIC_NOT_NEEDED
+                                             : __real_topic_needed_from(t);
+}
+
+enum store_eviction
+__wrap_archiving_eviction(const struct replica *r)
+{
+    return mutant_breaks(BROKEN_EVICT_NEEDED) ? EVICT_ANY
+                                              : __real_archiving_eviction(r);
 }

@@ -46,7 +46,9 @@ struct topic_client {
 
 struct news {
     uint64_t confirmed;
-    bool has_lost; /* True if the archive has dropped messages. */
+    /* The time from which each subscription starts, or 0 if the archive was complete when the
+     * subscription was created. */
+    uint64_t start_ms[NEWS_SUBSCRIPTIONS];
     /* The start of the time range to replay, or 0 until it is chosen. */
     uint64_t from_ms;
     uint64_t before_ms;
@@ -79,7 +81,8 @@ topics_seen(struct sim *s, enum news_role role, const struct api_message *m);
 /* Checks a message that the leader is about to deliver. */
 void topics_check_delivery(struct sim *s, const struct message *m);
 
-/* Checks that each message of NEWS_LATE is in exactly one queue. */
+/* Checks that the archive has what the subscriptions need, and that each message of NEWS_LATE is
+ * in exactly one queue. */
 void topics_check_state(struct sim *s, const struct sim_node *n);
 
 /* Checks that all subscriptions are drained without gaps. */

@@ -16,6 +16,7 @@ main(void)
     srunner_add_suite(runner, suite_api());
     srunner_add_suite(runner, suite_clock());
     srunner_add_suite(runner, suite_batch());
+    srunner_add_suite(runner, suite_disk_space());
     srunner_add_suite(runner, suite_entry_size());
     srunner_add_suite(runner, suite_ids());
     srunner_add_suite(runner, suite_login());

@@ -57,9 +57,19 @@ news_begin(struct news *n)
 unsigned
 news_publish(struct news *n, const char *kind, const char *path, size_t body_bytes)
 {
+    return news_publish_to(n, "news", kind, path, body_bytes);
+}
+
+unsigned
+news_publish_to(struct news *n,
+                const char *name,
+                const char *kind,
+                const char *path,
+                size_t body_bytes)
+{
     static uint8_t zeros[1 << 20];
     struct api_request *api_request =
-        api_request_new(API_SEND, 1, slice_from_text("news"), 1);
+        api_request_new(API_SEND, 1, slice_from_text(name), 1);
     struct publish_parts parts = {
         .body = slice_of(zeros, body_bytes),
         .key = slice_from_text("story"),

@@ -39,6 +39,13 @@ unsigned news_subscribe(struct news *n,
 unsigned
 news_publish(struct news *n, const char *kind, const char *path, size_t body_bytes);
 
+/* Works like news_publish() for the topic or queue with this name. */
+unsigned news_publish_to(struct news *n,
+                         const char *name,
+                         const char *kind,
+                         const char *path,
+                         size_t body_bytes);
+
 /* Publishes count messages with the same message key, advances time by 1 ms and commits
  * them. */
 void news_publish_many(struct news *n, int count);

@@ -13,6 +13,7 @@ Suite *suite_bulk(void);
 Suite *suite_api(void);
 Suite *suite_clock(void);
 Suite *suite_corrupt(void);
+Suite *suite_disk_space(void);
 Suite *suite_entry_size(void);
 Suite *suite_ids(void);
 Suite *suite_keys(void);

@@ -1,6 +1,7 @@
 /* Tests the audit log and notifications (queue/events.h, broker/audit.h and
  * broker/events.h) by reading them as JSON pages. */
 #include "broker/audit.h"
+#include "broker/disk_space.h"
 
 #include "broker/access.h"
 #include "broker/archive.h"
@@ -356,11 +357,18 @@ START_TEST(N1_a_trimmed_archive_and_missed_messages_are_notified)
     publish(&w);
     advance(&w, 3600000); /* The next publish starts a new segment. */
     publish(&w);
-    ck_assert_uint_gt(broker_trim_archives(w.b, UINT64_MAX), 0);
+    broker_drop_segments(w.b, world_queue(&w)->subscription->topic->number, 2);
     ck_assert_uint_eq(broker_set_paused(w.b, world_queue(&w), false), 0);
     advance(&w, 1);
     advance(&w, 1);
     expect(notifications(&w), 1, "{'count':2,'total':2}");
+    for (int i = 0; i < 2; i++) { /* The second trim is too early for another event. */
+        publish(&w);
+        broker_set_free_space(w.b, STORE_ARCHIVE, (struct disk_space){0, 1000});
+        advance(&w, 1);
+        broker_set_free_space(w.b, STORE_ARCHIVE, (struct disk_space){0});
+    }
+    expect(notifications(&w), 1, "'archive.trimmed','name':'news'");
     fail_over(&w);
     advance(&w, 600000);
     expect(notifications(&w), 1, "'archive.trimmed','name':'news'");

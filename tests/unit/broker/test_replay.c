@@ -210,7 +210,7 @@ START_TEST(S1_a_replay_fails_when_the_archive_cannot_be_read_or_is_dropped)
     news_advance(&n, TASK_STALL_TIMEOUT_MS / 100 + 10);
     expect(TASK_FAILED, 0, FAILURE_ARCHIVE_READ);
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
-    ck_assert_uint_gt(broker_trim_archives(n.w.b, 1), 0);
+    broker_drop_segments(n.w.b, news_queue(&n, "news")->number, 1);
     news_advance(&n, 1);
     expect(TASK_FAILED, 0, FAILURE_ARCHIVE_GONE);
 }

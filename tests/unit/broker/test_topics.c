@@ -124,7 +124,7 @@ START_TEST(a_leader_rolls_back_uncommitted_topic_changes)
 {
     news_publish_many(&n, 2);
     news_publish(&n, "", "", 10);
-    ck_assert_uint_gt(broker_trim_archives(n.w.b, 1), 0);
+    broker_drop_segments(n.w.b, news_queue(&n, "news")->number, 1);
     ck_assert_uint_eq(news_subscribe(&n, "other", ALL, 0), 0);
     set_paused(true);
     news_publish(&n, "", "", 10);

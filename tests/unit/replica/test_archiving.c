@@ -142,6 +142,30 @@ START_TEST(the_leader_trims_segments_that_no_quorum_has_space_for)
 }
 END_TEST
 
+/* Other data fills the disks of the first _i nodes. */
+START_TEST(a_node_evicts_unreceived_messages_only_if_a_majority_keeps_them)
+{
+    struct broker *b = replica_broker(leader->replica);
+    struct subscription_spec spec = {.queue.name = slice_from_text("paused"),
+                                     .topic = slice_from_text("news")};
+    settings_defaults(TIER_STANDARD, 1u << 30, spec.queue.settings);
+    publish(0);
+    ck_assert_uint_eq(broker_create_subscription(b, &spec), 0);
+    const struct queue *q = state_queue_by_name(b->state, spec.queue.name);
+    ck_assert_uint_eq(broker_set_paused(b, q, true), 0);
+    publish(7);
+    three_run(&t, 2 * STORAGE_STALLED_MS);
+    for (int i = 0; i < _i; i++)
+        workers[i].files.total_bytes = 8 * BODY_BYTES;
+    three_run(&t, 3 * STORAGE_STALLED_MS);
+    ck_assert_uint_eq(topic()->topic->count, 7);
+    for (int i = 0; i < NODES; i++)
+        ck_assert_int_eq(
+            storage_status(t.nodes[i].replica, STORE_ARCHIVE)->evicted_total > 0,
+            _i == 1 && i == 0);
+}
+END_TEST
+
 START_TEST(a_follower_that_starts_from_a_snapshot_repairs_without_another_entry)
 {
     struct three_node *follower = &t.nodes[leader->id % NODES];
@@ -188,7 +212,7 @@ START_TEST(the_other_nodes_are_needed_while_one_node_lacks_segments)
     ck_assert(!storage_needs(leader->replica, 1));
     publish(7);
     workers[_i].files.total_bytes = 6 * BODY_BYTES;
-    three_run(&t, 4000);
+    three_run(&t, STORAGE_STALLED_MS + 4000);
     for (int i = 0; i < NODES; i++)
         ck_assert_int_eq(storage_needs(leader->replica, t.nodes[i].id), i != _i);
     workers[_i].files.total_bytes = total_bytes;
@@ -261,9 +285,10 @@ END_TEST
 START_TEST(an_unmounted_archive_causes_no_trimming_while_the_disks_have_space)
 {
     const uint64_t capacity_bytes = 2 * ARCHIVE_SEGMENT_BYTES;
-    const struct store_frame frame = {
-        .type = STORE_FRAME_REPORT,
-        .report = {.capacity_bytes = capacity_bytes, .missing = 3}};
+    const struct store_frame frame = {.type = STORE_FRAME_REPORT,
+                                      .report = {.free_bytes = capacity_bytes / 2 * 3,
+                                                 .margin_bytes = capacity_bytes / 2,
+                                                 .missing = 3}};
     const struct record_settings_set change = {
         .count = 1, .items = {{SETTING_ARCHIVE_MAX_BYTES, 2 * capacity_bytes}}};
     uint64_t batch;
@@ -302,6 +327,9 @@ archiving_suite(void)
     tcase_add_test(tc, a_snapshot_waits_for_the_sync_of_the_archives);
     tcase_add_test(tc, P8_a_leader_accepts_no_requests_while_its_store_is_backlogged);
     tcase_add_test(tc, the_leader_trims_segments_that_no_quorum_has_space_for);
+    tcase_add_loop_test(tc,
+                        a_node_evicts_unreceived_messages_only_if_a_majority_keeps_them,
+                        1, NODES + 1);
     tcase_add_test(
         tc, a_follower_that_starts_from_a_snapshot_repairs_without_another_entry);
     tcase_add_test(tc, an_install_repairs_a_segment_that_was_listed_before);

@@ -162,6 +162,7 @@ poll_status(struct store_node *n)
     view->has_all_peers = view->peer_count == STORES - 1;
     view->index = n->index;
     view->peer_ahead = n->peer_ahead;
+    view->eviction = n->eviction;
     view->is_current = !n->is_replaying;
     handle(n, job);
 }

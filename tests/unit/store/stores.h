@@ -24,6 +24,7 @@ struct store_node {
     /* The values of these fields in the views that the store receives. */
     uint64_t index;
     uint64_t peer_ahead;
+    enum store_eviction eviction;
     struct blob *read; /* The result of the last read. */
     struct store_status status;
 };

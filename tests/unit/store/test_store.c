@@ -30,6 +30,7 @@ static void
 setup(void)
 {
     stores_init(&t, 3 * BODY_BYTES);
+    a->eviction = EVICT_UNNEEDED;
     publish(10);
     stores_publish(&t, 2, 10);
     /* The first background verification of the files finishes in this time. */
@@ -455,13 +456,32 @@ START_TEST(a_write_to_a_full_disk_evicts_the_oldest_file)
 }
 END_TEST
 
-START_TEST(a_full_disk_does_not_block_snapshots)
+START_TEST(the_largest_topic_is_evicted_first_and_a_small_one_is_spared)
+{
+    stores_publish(&t, 2, BODY_BYTES);
+    publish(9); /* The segment of topic 2 is now older than most of topic 1. */
+    a->files.total_bytes = 1200000000;
+    a->files.other_bytes = 1050000000;
+    stores_run(&t, 1000);
+    /* An archive of up to about 390,000 bytes is small on this disk. */
+    ck_assert_uint_lt(a->status.report.file_bytes, 5 * BODY_BYTES);
+    ck_assert_uint_eq(memfiles_bytes(&a->files, stores_segment(&t, 2, 0).name)->size,
+                      stores_segment(&t, 2, 0).size_bytes);
+    ck_assert_uint_eq(file(a, 0)->size, 0);
+}
+END_TEST
+
+START_TEST(a_full_disk_blocks_snapshots_only_until_the_peers_have_copies)
 {
     a->files.total_bytes = a->files.other_bytes = 12000000;
     publish(1);
     store_node_sync(a);
-    stores_run(&t, 1);
+    stores_run(&t, 3000);
+    ck_assert(!a->has_synced);
+    a->eviction = EVICT_ANY;
+    stores_run(&t, 2000);
     ck_assert(a->has_synced);
+    ck_assert(!a->status.is_failing);
 }
 END_TEST
 
@@ -484,6 +504,7 @@ START_TEST(a_leader_without_archive_space_keeps_the_segment_being_replayed)
 {
     a->files.total_bytes = 12000000;
     a->files.other_bytes = 9500000;
+    a->eviction = EVICT_ANY;
     stores_run(&t, 1000);
     for (uint32_t i = OPEN; i-- > 0;) {
         ck_assert_ptr_null(store_node_read(a, segment(i), 0, false));
@@ -540,7 +561,8 @@ store_suite(void)
     tcase_add_test(tc, a_segment_is_reported_lost_while_no_member_has_it);
     tcase_add_test(tc, a_filling_disk_evicts_the_oldest_files_until_space_returns);
     tcase_add_test(tc, a_write_to_a_full_disk_evicts_the_oldest_file);
-    tcase_add_test(tc, a_full_disk_does_not_block_snapshots);
+    tcase_add_test(tc, the_largest_topic_is_evicted_first_and_a_small_one_is_spared);
+    tcase_add_test(tc, a_full_disk_blocks_snapshots_only_until_the_peers_have_copies);
     tcase_add_test(tc, a_corrupt_body_in_a_salvaged_log_stays_intact_in_the_archive);
     tcase_add_test(tc, a_write_that_failed_on_every_node_is_retried);
     tcase_add_test(tc, a_leader_without_archive_space_keeps_the_segment_being_replayed);

@@ -1,0 +1,201 @@
+/* Computes the shares of the disk from the nodes' last reports and the broker's own changes
+ * since then. A check therefore takes constant time, and a flood cannot outrun the reports. */
+#include "broker/disk_space.h"
+
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "broker/audit.h"
+#include "broker/fanout.h"
+#include "broker/internal.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
+
+/* A share is this multiple of the free space above the margin. A single queue can therefore
+ * use 16/17 of the space, and a single archive is trimmed to 8/9 of it. */
+#define SHARE_MULTIPLE 16
+/* A queue or topic is small if it uses at most 1/SMALL_DIVISOR of the free space above a
+ * quarter of the margin. */
+#define SMALL_DIVISOR  64
+
+static int64_t
+used_bytes(const struct broker *b)
+{
+    return b->disk.archived_bytes + (int64_t)b->state->backlog_bytes;
+}
+
+void
+broker_set_free_space(struct broker *b, enum store_kind kind, struct disk_space space)
+{
+    b->disk.space[kind] = space;
+    b->disk.baseline_bytes[kind] = used_bytes(b);
+    if (kind == STORE_ARCHIVE)
+        b->disk.is_trim_due = b->state->has_had_topic;
+}
+
+uint64_t
+broker_trimmed_bytes(const struct broker *b)
+{
+    return b->disk.trimmed_bytes;
+}
+
+/* --- Shares --- */
+
+static enum store_kind
+store_of(const struct queue *q)
+{
+    return q->topic != NULL ? STORE_ARCHIVE : STORE_BACKLOG;
+}
+
+static uint64_t
+margin_of(const struct broker *b, const struct queue *q)
+{
+    return b->disk.space[store_of(q)].margin_bytes;
+}
+
+/* Returns the space that is free on q's disks now, apart from reserved_bytes. The growth of
+ * both stores counts, because they are normally on the same file system. */
+static uint64_t
+free_above(const struct broker *b, const struct queue *q, uint64_t reserved_bytes)
+{
+    enum store_kind kind = store_of(q);
+    int64_t growth = used_bytes(b) - b->disk.baseline_bytes[kind];
+    int64_t left = b->disk.space[kind].free_bytes - growth - (int64_t)reserved_bytes;
+    return left > 0 ? (uint64_t)left : 0;
+}
+
+uint64_t
+disk_space_free_bytes(const struct broker *b, const struct queue *q)
+{
+    uint64_t margin = margin_of(b, q);
+    return margin == 0 ? UINT64_MAX
+                       : free_above(b, q, margin + state_stored_bytes(b->state));
+}
+
+uint64_t
+disk_space_small_bytes(const struct broker *b, const struct queue *q)
+{
+    uint64_t margin = margin_of(b, q);
+    return margin == 0 ? UINT64_MAX : free_above(b, q, margin / 4) / SMALL_DIVISOR;
+}
+
+/* Returns true if size_bytes exceed the share of q. */
+static bool
+exceeds_share(const struct broker *b, const struct queue *q, uint64_t size_bytes)
+{
+    return margin_of(b, q) != 0 &&
+           size_bytes > disk_space_free_bytes(b, q) * SHARE_MULTIPLE &&
+           size_bytes > disk_space_small_bytes(b, q);
+}
+
+bool
+disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_bytes)
+{
+    const struct topic *t = q->topic;
+    if (t == NULL)
+        /* Resident messages occupy the disk too, as part of the log or a snapshot. */
+        return !exceeds_share(
+            b, q, q->counts.segment_bytes + queue_resident_bytes(q) + size_bytes);
+    if (q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 ||
+        !exceeds_share(b, q, topic_archive_bytes(t) + size_bytes))
+        return true;
+    uint64_t from = topic_needed_from(t);
+    return from == TOPIC_NOT_NEEDED ||
+           !exceeds_share(b, q, t->end.position - from + size_bytes);
+}
+
+/* --- Trimming --- */
+
+static bool
+is_over_threshold(const struct broker *b, const struct queue *topic)
+{
+    return exceeds_share(b, topic, 2 * topic_archive_bytes(topic->topic));
+}
+
+/* Returns true if the topic has a segment that starts before the position needed_from. */
+static bool
+has_unneeded_segment(const struct topic *t, uint64_t needed_from)
+{
+    return t->first < t->count && t->segments[t->first].start.position < needed_from;
+}
+
+void
+disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes)
+{
+    b->disk.archived_bytes += (int64_t)size_bytes;
+    if (!b->disk.is_trim_due && is_over_threshold(b, topic))
+        b->disk.is_trim_due =
+            has_unneeded_segment(topic->topic, topic_needed_from(topic->topic));
+}
+
+/* A topic whose archive was too large when disk_space_trim() began. */
+struct candidate {
+    struct queue *queue;
+    uint64_t needed_from;
+};
+
+/* Returns the candidate with the largest archive that must and can be trimmed, or NULL. */
+static struct queue *
+find_largest(const struct broker *b, const struct candidate *candidates, size_t count)
+{
+    struct queue *largest = NULL;
+    for (const struct candidate *c = candidates; c < candidates + count; c++) {
+        const struct topic *t = c->queue->topic;
+        if (has_unneeded_segment(t, c->needed_from) &&
+            (largest == NULL ||
+             topic_archive_bytes(t) > topic_archive_bytes(largest->topic)) &&
+            is_over_threshold(b, c->queue))
+            largest = c->queue;
+    }
+    return largest;
+}
+
+/* Trims up to TICK_TRIMS_MAX segments. Returns true if it stopped at that limit. */
+static bool
+trim_largest(struct broker *b)
+{
+    struct candidate *candidates =
+        mem_alloc(b->state->queue_count * sizeof *candidates);
+    size_t count = 0;
+    unsigned trims = 0;
+    LIST_FOREACH (node, &b->state->queues) {
+        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (q->topic != NULL && is_over_threshold(b, q))
+            candidates[count++] = (struct candidate){q, topic_needed_from(q->topic)};
+    }
+    for (struct queue *q;
+         trims < TICK_TRIMS_MAX && (q = find_largest(b, candidates, count)) != NULL;
+         trims++) {
+        uint64_t size_bytes = fanout_drop_segments(b, q, 1);
+        leader_queue_of(q)->trim_bytes += size_bytes;
+        b->disk.trimmed_bytes += size_bytes;
+    }
+    mem_free(candidates);
+    return trims == TICK_TRIMS_MAX;
+}
+
+/* Adds an event for each topic that was trimmed since its last such event. A topic gets at most
+ * one event per notification-interval-secs, so that a flood does not displace the audit log. */
+static void
+report_trims(struct broker *b)
+{
+    broker_set_actor(b, NULL);
+    LIST_FOREACH (node, &b->state->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        struct leader_queue *lq = leader_queue_of(q);
+        if (lq->trim_bytes == 0 || b->clock.time_ms < lq->trim_event_at_ms ||
+            b->notifications++ >= TICK_NOTIFICATIONS_MAX)
+            continue;
+        batch_begin(b, true);
+        audit_trim(b, q, EVENT_TRIMMED, lq->trim_bytes);
+        lq->trim_bytes = 0;
+        lq->trim_event_at_ms =
+            b->clock.time_ms + 1000 * q->settings[SETTING_NOTIFICATION_INTERVAL_SECS];
+    }
+}
+
+void
+disk_space_trim(struct broker *b)
+{
+    b->disk.is_trim_due = trim_largest(b);
+    report_trims(b);
+}

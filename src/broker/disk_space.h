@@ -1,0 +1,76 @@
+/* Divides the disk space among queues and topics, so that a shortage affects the largest of
+ * them first (decision 113).
+ *
+ * Each queue and topic has a share, which is a multiple of the space that is still free:
+ *
+ * - A topic's archive is trimmed if it exceeds half of the share. Trimming never drops a
+ *   segment that a paused, lagging or replaying subscription still needs.
+ * - A publish to a topic is rejected if those needed segments would exceed the share.
+ * - A durable publish to a queue is rejected if the queue's messages would exceed the share.
+ *
+ * All shares shrink together as the disk fills. The largest user therefore reaches its share
+ * first, and the space that is free at that moment remains for the smaller users. Core thread
+ * only. */
+#ifndef HF_BROKER_DISK_SPACE_H
+#define HF_BROKER_DISK_SPACE_H
+
+#include "broker/segments.h"
+
+struct queue;
+
+/* The space that a majority of the voters has for one kind of segment file. */
+struct disk_space {
+    /* The free space that would remain if the nodes had exactly the segments in the manifest.
+     * It is negative if the segments do not fit. */
+    int64_t free_bytes;
+    /* The space that should remain free for the Raft log (store/space.c). It is 0 if the
+     * disks are unknown, and they then count as unlimited. */
+    uint64_t margin_bytes;
+};
+
+/* Tells the broker how much space the disks have, given the current manifests. The broker
+ * accounts for its own changes until the next call, and checks in its next tick whether it
+ * must trim archives. A new leader must be told again. */
+void
+broker_set_free_space(struct broker *b, enum store_kind kind, struct disk_space space);
+
+/* Returns the total size of the archive segments that the broker has trimmed to free disk
+ * space since it was created. */
+uint64_t broker_trimmed_bytes(const struct broker *b);
+
+/* --- Private to src/broker. Leader only --- */
+
+struct disk_budget {
+    struct disk_space space[STORE_KINDS];
+    /* The total size of the backlogs plus archived_bytes when each `space` was set. */
+    int64_t baseline_bytes[STORE_KINDS];
+    /* The bytes that this broker has added to archives, minus those that it has dropped. */
+    int64_t archived_bytes;
+    uint64_t trimmed_bytes;
+    bool is_trim_due;
+};
+
+/* Returns the free space above the margin on the disks that store q's messages, or UINT64_MAX
+ * if it is unknown. The space that the next snapshot needs does not count as free. */
+uint64_t disk_space_free_bytes(const struct broker *b, const struct queue *q);
+
+/* Returns the size up to which q counts as small. A small queue or topic may use the margin,
+ * so that it continues to work while the Raft log takes the last free space above the margin.
+ * Returns UINT64_MAX if the space is unknown. */
+uint64_t disk_space_small_bytes(const struct broker *b, const struct queue *q);
+
+/* Returns true if the queue or topic stays within its share after it has stored size_bytes
+ * more. */
+bool
+disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_bytes);
+
+/* Accounts for size_bytes that were appended to the topic's archive, and schedules a trim if
+ * the archive is now too large. */
+void
+disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes);
+
+/* Trims up to TICK_TRIMS_MAX segments, each from the largest archive that is too large and has
+ * a segment that no subscription needs. Call it from broker_tick() if is_trim_due is set. */
+void disk_space_trim(struct broker *b);
+
+#endif
