@@ -2,6 +2,7 @@
  * so the result does not depend on the protocol that published it. */
 #include "diagnostics/browse.h"
 
+#include "base/printable.h"
 #include "base/text.h"
 #include "broker/message_history.h"
 #include "broker/scan.h"
@@ -159,7 +160,7 @@ print_message(struct bytes *out, const struct decoded *o)
     struct slice text = msg_history_text(o->m);
     bytes_printf(out, "%s  deliveries %u%s", o->id, o->m->deliveries,
                  text.size > 0 ? "  " : "");
-    bytes_put_slice(out, text);
+    printable_put_inline(out, text);
     bytes_put_u8(out, '\n');
 }
 

@@ -25,9 +25,7 @@ struct client_identity {
 };
 
 /* Stores a client's text in `field`, which has capacity bytes including the NUL. Truncates
- * the text at a character boundary. Replaces each control character, line separator and
- * change of text direction with '?'. If the text is not valid UTF-8, also replaces every
- * byte that is not ASCII. */
+ * the text at a character boundary. Replaces each unsafe character (base/printable.h) with '?'. */
 void identity_set_text(char *field, size_t capacity, struct slice text);
 
 /* Calls identity_set_text() for a string field of struct client_identity. */

@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/printable.h"
 #include "broker/dead_letters.h"
 #include "broker/scan.h"
 #include "diagnostics/reasons.h"
@@ -170,9 +171,10 @@ print_groups(struct bytes *out, const struct queue *q, const struct reasons *rea
     bytes_put_text(out, "  count  reason    text\n");
     for (uint32_t i = 0; i < reasons->count && i < GROUPS_LISTED; i++) {
         const struct reason_group *g = &reasons->groups[i];
-        bytes_printf(out, "%7u  %-8s  %.*s\n", g->count,
-                     msg_history_dead_reason_name(g->reason), (int)g->text_size,
-                     (const char *)g->text);
+        bytes_printf(out, "%7u  %-8s  ", g->count,
+                     msg_history_dead_reason_name(g->reason));
+        printable_put_inline(out, slice_of(g->text, g->text_size));
+        bytes_put_u8(out, '\n');
         listed += g->count;
     }
     if (listed < reasons->scanned)

@@ -5,6 +5,7 @@
 #include "admin/commands/table.h"
 #include "base/json.h"
 #include "base/plural.h"
+#include "base/printable.h"
 #include "broker/message_history.h"
 #include "broker/scan.h"
 #include "queue/bulk.h"
@@ -68,9 +69,9 @@ put_history_report(struct command *command,
     if (history_report->text_size > 0) {
         json_put_text(&w, "text",
                       slice_of(history_report->text, history_report->text_size));
-        bytes_printf(&command->text, "\nlast reason given: %.*s",
-                     (int)history_report->text_size,
-                     (const char *)history_report->text);
+        bytes_put_text(&command->text, "\nlast reason given: ");
+        printable_put_inline(&command->text,
+                             slice_of(history_report->text, history_report->text_size));
     }
     json_object_end(&w);
 }

@@ -2,6 +2,7 @@
 #include "ctl/cli/output.h"
 
 #include "base/json.h"
+#include "base/printable.h"
 #include "base/text.h"
 #include "ctl/cli/options.h"
 
@@ -9,6 +10,41 @@
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+void
+ctl_write(FILE *file, struct slice text)
+{
+    struct bytes escaped = {.is_secret = true};
+    printable_put(&escaped, text);
+    if (escaped.size > 0)
+        (void)fwrite(escaped.data, 1, escaped.size, file);
+    bytes_fini(&escaped);
+}
+
+static void
+write_line(FILE *file, struct slice text)
+{
+    ctl_write(file, text);
+    (void)fputc('\n', file);
+}
+
+void
+ctl_write_body(struct slice body)
+{
+    if (isatty(STDOUT_FILENO) != 0)
+        ctl_write(stdout, body);
+    else if (body.size > 0)
+        (void)fwrite(body.data, 1, body.size, stdout);
+    (void)fputc('\n', stdout);
+}
+
+static void
+write_message(const char *text)
+{
+    (void)fflush(stdout);
+    (void)fputs("holdfastctl: ", stderr);
+    write_line(stderr, slice_from_text(text));
+}
 
 enum ctl_exit
 ctl_fail(const struct options *o, enum ctl_exit code, const char *format, ...)
@@ -22,8 +58,7 @@ ctl_fail(const struct options *o, enum ctl_exit code, const char *format, ...)
         memcpy(o->state->silenced, text, sizeof text);
         return code;
     }
-    (void)fflush(stdout);
-    (void)fprintf(stderr, "holdfastctl: %s\n", text);
+    write_message(text);
     if (o->state->error[0] == '\0')
         memcpy(o->state->error, text, sizeof text);
     return code;
@@ -38,15 +73,14 @@ ctl_silence(const struct options *o, bool is_silenced)
 void
 ctl_note(const struct options *o, const char *format, ...)
 {
+    char text[4096];
     va_list args;
     if (o->state->is_silenced)
         return;
-    (void)fflush(stdout);
-    (void)fputs("holdfastctl: ", stderr);
     va_start(args, format);
-    (void)vfprintf(stderr, format, args);
+    (void)vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    (void)fputc('\n', stderr);
+    write_message(text);
 }
 
 void
@@ -55,10 +89,10 @@ ctl_reply(const struct options *o, struct slice json, struct slice text)
     if (o->is_json) {
         if (json.size == 0)
             json = slice_from_text("{}");
-        (void)printf("%.*s\n", (int)json.size, (const char *)json.data);
+        write_line(stdout, json);
         o->state->has_document = true;
     } else if (text.size > 0) {
-        (void)printf("%.*s\n", (int)text.size, (const char *)text.data);
+        write_line(stdout, text);
     }
 }
 
@@ -66,9 +100,9 @@ void
 ctl_reply_line(const struct options *o, struct slice json, struct slice text)
 {
     if (o->is_json)
-        (void)printf("%.*s\n", (int)json.size, (const char *)json.data);
+        write_line(stdout, json);
     else if (text.size > 0)
-        (void)printf("%.*s\n", (int)text.size, (const char *)text.data);
+        write_line(stdout, text);
     (void)fflush(stdout);
 }
 
@@ -84,7 +118,8 @@ ctl_confirm(const struct options *o, const char *question)
                        question);
         return false;
     }
-    (void)fprintf(stderr, "%s [y/N] ", question);
+    ctl_write(stderr, slice_from_text(question));
+    (void)fputs(" [y/N] ", stderr);
     if (fgets(line, sizeof line, stdin) != NULL && (line[0] == 'y' || line[0] == 'Y'))
         return true;
     (void)ctl_fail(o, CTL_USAGE, "not confirmed: nothing was done");
@@ -111,7 +146,7 @@ ctl_end(const struct options *o, bool is_stream, enum ctl_exit code)
         json_put_u64(&w, "exit", code);
     }
     json_object_end(&w);
-    (void)printf("%.*s\n", (int)out.size, (const char *)out.data);
+    write_line(stdout, slice_of(out.data, out.size));
     o->state->has_document = true;
     bytes_fini(&out);
 }

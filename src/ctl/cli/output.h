@@ -1,10 +1,15 @@
 /* Writes results to standard output and everything else to standard error. With --json,
  * standard output is a single document, except for streaming commands. The first error
- * is saved, and ctl_end() writes it as that document if the command wrote none. */
+ * is saved, and ctl_end() writes it as that document if the command wrote none.
+ *
+ * Replies can contain text that any client has written. All output must therefore go through
+ * the functions of this header, which escape control characters (base/printable.h). */
 #ifndef HF_CTL_CLI_OUTPUT_H
 #define HF_CTL_CLI_OUTPUT_H
 
 #include "base/bytes.h"
+
+#include <stdio.h>
 
 /* The exit codes documented in holdfastctl(8). exit.h maps failures to them. The
  * control socket uses the same values for 0 to 5, 7 and 8. */
@@ -45,6 +50,13 @@ struct ctl_state {
                                 const char *const *argv,
                                 struct control_reply *ret_reply);
 };
+
+/* Writes text with its control characters escaped, except for line ends and tabs. */
+void ctl_write(FILE *file, struct slice text);
+
+/* Writes a message body and a newline to standard output. The body is escaped only if standard
+ * output is a terminal, so that a file or a pipe receives its exact bytes. */
+void ctl_write_body(struct slice body);
 
 /* Prints "holdfastctl: MESSAGE" to standard error and returns code. The first message
  * becomes the "error" field of the --json document. */

@@ -2,6 +2,8 @@
  * characters are rare in queue names and ids. */
 #include "ctl/cli/terminal.h"
 
+#include "base/printable.h"
+
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -151,12 +153,12 @@ put_truncated(struct bytes *out, struct slice text, size_t columns)
 {
     size_t all = columns_of(text);
     size_t keep = all <= columns ? all : columns > 0 ? columns - 1 : 0;
-    size_t count = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t b = text.data[i];
-        if ((b & 0xc0) != 0x80 && count++ == keep)
-            break;
-        bytes_put_u8(out, b < 0x20 || b == 0x7f ? '?' : b);
+    for (size_t count = 0, size; count < keep && text.size > 0; count++) {
+        if (printable_next(text, &size))
+            bytes_put(out, text.data, size);
+        else
+            bytes_put_u8(out, '?');
+        text = slice_of(text.data + size, text.size - size);
     }
     if (all > columns && columns > 0)
         bytes_put_text(out, ELLIPSIS);

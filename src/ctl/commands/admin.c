@@ -110,20 +110,22 @@ admin_check_id(const struct options *o, const char *id)
     return ctl_fail(o, CTL_USAGE, "'%s' is not a valid message id", id);
 }
 
-/* Formats a reply with one field per line. Nested values remain JSON. */
+/* Prints a reply with one field per line. Nested values remain JSON. */
 static void
-put_fields(const struct json_object *fields, struct bytes *out)
+print_fields(const struct json_object *fields)
 {
+    struct bytes out = {0};
     for (size_t i = 0; i < fields->count; i++) {
         const struct json_member *m = &fields->members[i];
         if (slice_equal(m->key, slice_from_text("status")))
             continue;
-        if (out->size > 0)
-            bytes_put_u8(out, '\n');
-        bytes_printf(out, "%-28.*s ", (int)m->key.size, (const char *)m->key.data);
-        if (m->type != JSON_STRING || json_unescape(m->value, out) != ST_OK)
-            bytes_put_slice(out, m->value);
+        bytes_printf(&out, "%-28.*s ", (int)m->key.size, (const char *)m->key.data);
+        if (m->type != JSON_STRING || json_unescape(m->value, &out) != ST_OK)
+            bytes_put_slice(&out, m->value);
+        bytes_put_u8(&out, '\n');
     }
+    ctl_write(stdout, slice_of(out.data, out.size));
+    bytes_fini(&out);
 }
 
 /* Formats one message field, with readable times and durations. */
@@ -147,30 +149,34 @@ put_message_field(const struct json_member *m, struct bytes *out)
     }
 }
 
-/* Formats a getmsg reply as the message's fields, an empty line and the body. */
+/* Prints a getmsg reply as the message's fields, an empty line and the body. */
 static void
-put_message(const struct json_object *fields, struct bytes *out)
+print_message(const struct json_object *fields)
 {
+    struct bytes head = {0};
+    struct bytes body = {0};
     const struct json_member *msg = json_find(fields, "msg");
     struct json_object inner;
     json_object_init(&inner);
     for (size_t i = 0; i < fields->count; i++) {
         const struct json_member *m = &fields->members[i];
         if (m->type == JSON_NUMBER || slice_equal(m->key, slice_from_text("id")))
-            put_message_field(m, out);
+            put_message_field(m, &head);
     }
     if (msg != NULL && reply_parse(msg->value, &inner)) {
         for (size_t i = 0; i < inner.count; i++) {
             const struct json_member *m = &inner.members[i];
             if (!slice_equal(m->key, slice_from_text("id")) &&
                 !slice_equal(m->key, slice_from_text("body")))
-                put_message_field(m, out);
+                put_message_field(m, &head);
         }
-        const struct json_member *body = json_find(&inner, "body");
-        bytes_put_u8(out, '\n');
-        if (body != NULL)
-            json_unescape_loosely(body->value, out);
+        bytes_put_u8(&head, '\n');
+        json_unescape_loosely(reply_text(&inner, "body"), &body);
     }
+    ctl_write(stdout, slice_of(head.data, head.size));
+    ctl_write_body(slice_of(body.data, body.size));
+    bytes_fini(&head);
+    bytes_fini(&body);
     json_object_fini(&inner);
 }
 
@@ -186,30 +192,25 @@ put_request(const char *cmd, const char *id, struct bytes *out)
     json_object_end(&w);
 }
 
-typedef void put_reply_cb(const struct json_object *fields, struct bytes *out);
+typedef void print_reply_cb(const struct json_object *fields);
 
 /* Sends one request and prints the reply. */
 static enum ctl_exit
 run_request(const struct options *o,
             struct slice request,
-            put_reply_cb *put_cb,
+            print_reply_cb *print_cb,
             const char *text)
 {
     struct admin a;
-    struct bytes out = {0};
     if (!utf8_is_valid(request))
         return ctl_fail(o, CTL_USAGE, "an argument is not UTF-8 text");
     enum ctl_exit code = admin_begin(&a, o);
     if (code == CTL_DONE)
         code = admin_send_request(&a, request);
-    if (code == CTL_DONE) {
-        if (text != NULL)
-            bytes_put_text(&out, text);
-        else
-            put_cb(&a.fields, &out);
-        ctl_reply(o, a.reply, slice_of(out.data, out.size));
-    }
-    bytes_fini(&out);
+    if (code == CTL_DONE && (o->is_json || text != NULL))
+        ctl_reply(o, a.reply, slice_from_text(text != NULL ? text : ""));
+    else if (code == CTL_DONE)
+        print_cb(&a.fields);
     admin_end(&a);
     return code;
 }
@@ -218,7 +219,7 @@ static enum ctl_exit
 run_cmd(const struct options *o,
         const char *cmd,
         const char *id,
-        put_reply_cb *put_cb,
+        print_reply_cb *print_cb,
         const char *text)
 {
     struct bytes request = {0};
@@ -226,7 +227,7 @@ run_cmd(const struct options *o,
     if (code != CTL_DONE)
         return code;
     put_request(cmd, id, &request);
-    code = run_request(o, slice_of(request.data, request.size), put_cb, text);
+    code = run_request(o, slice_of(request.data, request.size), print_cb, text);
     bytes_fini(&request);
     return code;
 }
@@ -237,14 +238,14 @@ admin_command(const struct options *o,
               const char *id,
               const char *text)
 {
-    return run_cmd(o, cmd, id, put_fields, text);
+    return run_cmd(o, cmd, id, print_fields, text);
 }
 
 enum ctl_exit
 ctl_msg_get(const struct options *o, int argc, char **argv)
 {
     (void)argc;
-    return run_cmd(o, "getmsg", argv[0], put_message, NULL);
+    return run_cmd(o, "getmsg", argv[0], print_message, NULL);
 }
 
 enum ctl_exit
@@ -256,7 +257,7 @@ ctl_msg_add(const struct options *o, int argc, char **argv)
         return ctl_fail(o, CTL_USAGE, "the body is not UTF-8 text: use --binary");
     publish_text(o, "addmsg", slice_from_text(argv[0]), &request);
     enum ctl_exit code =
-        run_request(o, slice_of(request.data, request.size), put_fields, NULL);
+        run_request(o, slice_of(request.data, request.size), print_fields, NULL);
     bytes_fini(&request);
     return code;
 }
@@ -272,7 +273,7 @@ enum ctl_exit
 ctl_dlq_get(const struct options *o, int argc, char **argv)
 {
     (void)argc;
-    return run_cmd(o, "getdlqmsg", argv[0], put_message, NULL);
+    return run_cmd(o, "getdlqmsg", argv[0], print_message, NULL);
 }
 
 enum ctl_exit

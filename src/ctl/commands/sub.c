@@ -26,8 +26,10 @@ print_message(const struct options *o, const struct holdfast_message *m)
         base64_encode(line, bytes_extend(&encoded, base64_encoded_size(line.size)));
         line = slice_of(encoded.data, encoded.size);
     }
-    (void)fwrite(line.data, 1, line.size, stdout);
-    (void)fputc('\n', stdout);
+    if (o->is_json)
+        ctl_reply_line(o, line, slice_of(NULL, 0));
+    else
+        ctl_write_body(line);
     bytes_fini(&encoded);
     return fflush(stdout) == 0 && !ferror(stdout);
 }

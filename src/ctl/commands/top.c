@@ -299,7 +299,7 @@ draw(const struct bytes *screen)
     for (size_t i = 0; i + 1 < lines && at < screen->size; i++) {
         const uint8_t *end = memchr(screen->data + at, '\n', screen->size - at);
         size_t stop = end != NULL ? (size_t)(end - screen->data) : screen->size;
-        (void)fwrite(screen->data + at, 1, stop - at, stdout);
+        ctl_write(stdout, slice_of(screen->data + at, stop - at));
         (void)fputs(CLEAR_LINE "\r\n", stdout);
         at = stop + 1;
     }
@@ -429,7 +429,7 @@ ctl_top(const struct options *o, int argc, char **argv)
         (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &old);
         /* Repeat the error, because it was printed on the alternate screen. */
         if (code != CTL_DONE)
-            (void)fprintf(stderr, "holdfastctl: %s\n", o->state->error);
+            ctl_note(o, "%s", o->state->error);
     }
     forget(&t);
     mem_free(t.past);

@@ -92,7 +92,8 @@ pass_errors(struct run *r)
     size_t begin = r->error_text.size;
     int fd = read_chunk(r->errors, &r->error_text);
     if (r->error_text.size > begin)
-        (void)fwrite(r->error_text.data + begin, 1, r->error_text.size - begin, stderr);
+        ctl_write(stderr,
+                  slice_of(r->error_text.data + begin, r->error_text.size - begin));
     (void)fflush(stderr);
     if (r->error_text.size > ERROR_BYTES_MAX)
         r->error_text.size = ERROR_BYTES_MAX;
