@@ -235,6 +235,13 @@ groups:
           summary: Resident messages use more than 80% of their memory limit on {{ $labels.instance }}
           description: At the limit, publishes fail with code 501. Acknowledge or purge messages, or raise the memory limit of the nodes.
 
+      - alert: HoldfastAuthFailures
+        expr: sum by (protocol) (increase(holdfast_auth_failures_total[15m])) > 20
+        labels: {severity: warning}
+        annotations:
+          summary: Clients keep failing to authenticate with the protocol {{ $labels.protocol }}
+          description: A client has outdated credentials, or somebody is guessing them. The log event auth.failed has the address and the key id.
+
       - alert: HoldfastSlowClients
         expr: sum(increase(holdfast_slow_clients_dropped_total[15m])) > 10
         labels: {severity: info}

@@ -168,6 +168,15 @@ read_login(const struct http_request *r, struct access_login *ret_login)
     return is_valid;
 }
 
+/* Rejects a request that has no well-formed credentials. */
+static void
+reject_missing_login(struct http_exchange *x)
+{
+    if (http_header(x->request, "authorization").data != NULL)
+        http_auth_failed(x, AUTH_ADMIN, slice_of(NULL, 0), AUTH_MALFORMED);
+    (void)fail(x, 401, "an access key is required, for example: curl --user ID:SECRET");
+}
+
 /* Checks the access key of the request q, and takes ownership of q. Returns q if the
  * key is valid, and the request then goes to the core thread. Also returns q, with
  * x->is_delayed set, if the check must be retried after a delay. Returns NULL if the
@@ -180,6 +189,9 @@ admit(struct http_exchange *x, struct admin_request *q)
         x->credential = access_login_credential(key, &q->login);
         return q;
     }
+    if (!q->has_begun && q->login_tries == 0)
+        http_auth_failed(x, AUTH_ADMIN, slice_from_text(q->login.id),
+                         AUTH_WRONG_CREDENTIALS);
     if (q->has_begun) {
         x->closes = true;
     } else if (q->text.size <= LIMIT_HTTP_SMALL_BYTES &&
@@ -293,8 +305,7 @@ parse_request(struct http_exchange *x)
     q->rpc = (struct rpc_msg){.kind = RPC_ADMIN_REQUEST, .conn = x->conn};
     q->reply.is_secret = true;
     if (!read_login(r, &q->login))
-        (void)fail(x, 401,
-                   "an access key is required, for example: curl --user ID:SECRET");
+        reject_missing_login(x);
     else if (!is(r->method, method))
         (void)fail_method(x, method);
     /* Reject query parameters, because silently ignoring one such as ?dry-run would be

@@ -20,6 +20,7 @@ struct auth {
     struct throttle *sources;
     struct throttle *names;
     struct heap failures; /* Ordered by the time at which the reply is due. */
+    uint64_t failure_count;
 };
 
 struct auth *
@@ -65,6 +66,7 @@ add_failure(struct auth *a, const struct verify *v, uint64_t now_ms)
     uint64_t name_ms = throttle_failed(a->names, name_key(v), now_ms);
     struct pending_failure *failure = mem_calloc(1, sizeof *failure);
     failure->conn = v->conn;
+    a->failure_count++;
     heap_insert(&a->failures, &failure->node,
                 now_ms + (source_ms > name_ms ? source_ms : name_ms));
 }
@@ -98,4 +100,10 @@ auth_deadline(const struct auth *a)
 {
     const struct heap_node *first = heap_first(&a->failures);
     return first == NULL ? UINT64_MAX : first->at;
+}
+
+uint64_t
+auth_failure_count(const struct auth *a)
+{
+    return a->failure_count;
 }

@@ -40,6 +40,9 @@ bool auth_pop_failure(struct auth *a, uint64_t now_ms, uint64_t *ret_conn);
  * UINT64_MAX if there is none. */
 uint64_t auth_deadline(const struct auth *a);
 
+/* Returns the number of logins for which auth_check() has returned ST_DENIED. */
+uint64_t auth_failure_count(const struct auth *a);
+
 /* Generates a NUL-terminated password of 32 characters (160 random bits). Aborts if no
  * random bytes are available. */
 void auth_make_password(char ret_password[AUTH_PASSWORD_BYTES]);

@@ -179,6 +179,19 @@ put_closes(struct prom *p, const struct net_counts *net)
     }
 }
 
+static void
+put_auth_failures(struct prom *p, const struct net_counts *net)
+{
+    prom_family(p, "holdfast_auth_failures_total", PROM_COUNTER,
+                "Failed authentications, by protocol. The leader counts those of the "
+                "protocol 'websocket'.");
+    for (enum auth_protocol protocol = 0; protocol < AUTH_PROTOCOLS; protocol++) {
+        prom_begin(p);
+        prom_label(p, "protocol", auth_protocol_name(protocol));
+        prom_u64(p, net->auth_failures_total[protocol]);
+    }
+}
+
 /* Writes one sample for each failure code that has occurred. The fixed set of failure
  * codes bounds the number of samples. */
 static void
@@ -305,6 +318,7 @@ put_net(struct prom *p, const struct metrics *m)
                 net->dropped_slow_total);
     put_gateway(p, m);
     put_closes(p, net);
+    put_auth_failures(p, net);
     put_refusals(p, m);
 }
 

@@ -11,6 +11,8 @@
  * connections. */
 #include "net/conn_steps.h"
 
+#include "net/socket.h"
+
 #include <errno.h>
 #include <openssl/err.h>
 #include <string.h>
@@ -148,6 +150,21 @@ conn_sniff(struct conn *c)
         begin_tls(c);
 }
 
+/* Reports a handshake that failed because of the client's certificate. Only AMQP listeners
+ * request one. */
+static void
+report_rejected_certificate(struct conn *c)
+{
+    long result = SSL_get_verify_result(c->ssl);
+    if (result == X509_V_OK)
+        return;
+    socket_peer_text(c->fd, c->stream.peer_address);
+    c->stream.ops->auth_failed(
+        &c->stream,
+        &(struct auth_failure){.protocol = AUTH_AMQP,
+                               .reason = X509_verify_cert_error_string(result)});
+}
+
 static void
 shake_hands(struct conn *c)
 {
@@ -168,6 +185,7 @@ shake_hands(struct conn *c)
         conn_want_write(c, true);
         break;
     default:
+        report_rejected_certificate(c);
         conn_drop(c, c->pace.is_over ? "too many TLS records without data"
                                      : "TLS handshake failed");
         break;

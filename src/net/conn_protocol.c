@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "net/auth_log.h"
 #include "net/socket.h"
 
 #include <string.h>
@@ -263,10 +264,19 @@ tenant_pending_bytes(struct stream *s)
     return CONTAINER_OF(s, struct conn, stream)->tenant->pending_bytes;
 }
 
+static void
+auth_failed(struct stream *s, const struct auth_failure *failure)
+{
+    struct conn *c = CONTAINER_OF(s, struct conn, stream);
+    c->worker->counts.auth_failures_total[failure->protocol]++;
+    auth_log_failure(failure, s->peer_address);
+}
+
 const struct stream_ops *
 conn_stream_ops(void)
 {
     static const struct stream_ops calls = {
-        find_queue, log_in, log_out, peer_name, may_copy, admit, tenant_pending_bytes};
+        find_queue,           log_in,     log_out, peer_name, may_copy, admit,
+        tenant_pending_bytes, auth_failed};
     return &calls;
 }

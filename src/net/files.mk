@@ -2,6 +2,7 @@
 noinst_LIBRARIES += src/net/libnet.a
 src_net_libnet_a_SOURCES = \
 	src/net/admission.c src/net/admission.h \
+	src/net/auth_log.c src/net/auth_log.h \
 	src/net/budget.c src/net/budget.h \
 	src/net/conn.c src/net/conn.h \
 	src/net/conn_copy.c \

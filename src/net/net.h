@@ -135,6 +135,8 @@ struct net_counts {
     uint64_t received_bytes_total; /* Socket bytes, including TLS overhead. */
     uint64_t sent_bytes_total;
     uint64_t dropped_slow_total;
+    /* Excludes WebSocket logins to queues, which the leader's core thread checks. */
+    uint64_t auth_failures_total[AUTH_PROTOCOLS];
     /* Memory used by output that clients have not read. */
     uint64_t pending_output_bytes;
     uint64_t pending_request_bytes; /* Memory used by pending requests. */

@@ -225,6 +225,7 @@ metrics_collect(struct node *n)
     m->disk_full_in_ms =
         forecast_full_in_ms(m->disk.free_bytes, n->diagnostics.forecast.loss_bytes);
     net_get_counts(n->net, &m->net);
+    m->net.auth_failures_total[AUTH_WEBSOCKET] += auth_failure_count(n->auth);
     m->memory = n->memory;
     m->stored_bytes = state_stored_bytes(s);
     m->has_memory_pressure = n->has_memory_pressure;

@@ -7,6 +7,7 @@
 #define HF_PROTOCOL_STREAM_H
 
 #include "protocol/output.h"
+#include "rpc/auth_failure.h"
 
 #include <assert.h>
 #include <stdatomic.h>
@@ -70,6 +71,9 @@ struct stream_ops {
     bool (*admit)(struct stream *s, uint64_t tenant);
     /* Returns the bytes of the pending requests of the connection's tenant on this thread. */
     uint64_t (*tenant_pending_bytes)(struct stream *s);
+    /* Counts and logs a failed authentication. Call it as soon as the check fails, because the
+     * client may disconnect before it gets a delayed reply. */
+    void (*auth_failed)(struct stream *s, const struct auth_failure *failure);
 };
 
 /* The state that a thread's connections share during an event loop iteration. */

@@ -16,6 +16,7 @@
 #include "admin/json_request.h"
 #include "admin/socket.h"
 #include "base/version.h"
+#include "net/auth_log.h"
 #include "node/certificates.h"
 #include "node/http_endpoints.h"
 #include "node/members.h"
@@ -52,7 +53,11 @@ handle_passwords(struct node *n, uint64_t now_ms)
         enum status st = auth_check(n->auth, &v, now_ms);
         if (st == ST_OK)
             broker_verified(b, v.conn, true);
-        else if (st != ST_DENIED)
+        else if (st == ST_DENIED)
+            auth_log_failure(&(struct auth_failure){AUTH_WEBSOCKET, v.username,
+                                                    AUTH_WRONG_CREDENTIALS},
+                             v.address);
+        else
             broker_not_verified(b, v.conn);
     }
     while (auth_pop_failure(n->auth, now_ms, &conn))

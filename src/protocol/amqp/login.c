@@ -98,14 +98,21 @@ conclude(struct amqp *a, bool is_valid)
     amqp_frame_end(&f, 1);
     a->phase = AMQP_PHASE_HEADER;
     a->is_logged_in = is_valid;
-    if (!is_valid && is_suspended)
+    if (is_valid)
+        return;
+    if (is_suspended) {
         amqp_close(a, ENDING_REFUSED, SUSPENDED_ERROR);
-    else if (!is_valid)
-        amqp_close(
-            a, ENDING_REFUSED,
-            AMQP_ERROR_OF(
-                "unauthorized-access",
-                "Authentication failed: invalid access key, secret or mechanism."));
+        return;
+    }
+    struct slice id = slice_of(a->identity.id, a->identity.id_size);
+    a->stream->ops->auth_failed(
+        a->stream,
+        &(struct auth_failure){
+            AUTH_AMQP, id, id.size > 0 ? AUTH_WRONG_CREDENTIALS : "no access key id"});
+    amqp_close(a, ENDING_REFUSED,
+               AMQP_ERROR_OF(
+                   "unauthorized-access",
+                   "Authentication failed: invalid access key, secret or mechanism."));
 }
 
 void

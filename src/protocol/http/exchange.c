@@ -2,6 +2,7 @@
 #include "protocol/http/exchange.h"
 
 #include "protocol/http/header.h"
+#include "protocol/stream.h"
 
 #include <string.h>
 
@@ -69,4 +70,15 @@ http_next_item(struct slice *rest, struct slice *ret_name, struct slice *ret_val
                                 : slice_of(equals + 1, item.size - name - 1);
     *rest = slice_of(slice_end(item), rest->size - item.size);
     return true;
+}
+
+void
+http_auth_failed(const struct http_exchange *x,
+                 enum auth_protocol protocol,
+                 struct slice id,
+                 const char *reason)
+{
+    if (x->stream != NULL && !x->keys->is_suspended)
+        x->stream->ops->auth_failed(x->stream,
+                                    &(struct auth_failure){protocol, id, reason});
 }

@@ -17,6 +17,9 @@
 #include "rpc/access.h"
 #include "rpc/admin_request.h"
 #include "rpc/api_request.h"
+#include "rpc/auth_failure.h"
+
+struct stream;
 
 struct http_header {
     struct slice name; /* The header's name, in the letter case that the client sent. */
@@ -56,6 +59,7 @@ struct http_exchange {
     /* The wall clock in milliseconds since 1970, for detecting expired signatures. */
     uint64_t now_ms;
     uint64_t conn;
+    struct stream *stream; /* See http_io.stream. */
     /* A pseudorandom number that is new for each exchange. Handlers build request ids
      * from it. */
     uint64_t random;
@@ -73,6 +77,14 @@ struct http_exchange {
     bool is_chunked;
     bool closes; /* If true, the connection closes after this response. */
 };
+
+/* Counts and logs a failed authentication. The arguments are the fields of struct auth_failure.
+ * A request without any credentials is not a failed authentication.
+ * Nothing is reported while the node has suspended all keys, because valid keys then fail too. */
+void http_auth_failed(const struct http_exchange *x,
+                      enum auth_protocol protocol,
+                      struct slice id,
+                      const char *reason);
 
 struct http_handler {
     const char *name;

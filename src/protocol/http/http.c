@@ -82,6 +82,7 @@ begin(struct stream *s, struct access_keys **ret_keys)
         .wall_ms = t->options.wall_ms_cb(t->options.context),
         .keys = *ret_keys,
         .peer_address = s->peer_address,
+        .stream = s,
         .unsent = stream_may_request(s) ? 0 : SIZE_MAX / 2,
         .out = output_begin(&s->out),
         .to_core = to_core(s),

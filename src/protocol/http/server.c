@@ -122,6 +122,7 @@ exchange_of(struct http_conn *c, const struct http_request *request, struct http
         .keys = io->keys,
         .now_ms = io->wall_ms,
         .conn = c->closed.rpc.conn,
+        .stream = io->stream,
         .random = http_context_random(c->context),
         .state = c->handler == NO_HANDLER ? NULL : c->context->state[c->handler],
         .credential = c->credential,

@@ -16,6 +16,8 @@ struct http_io {
     uint64_t wall_ms; /* The wall clock in milliseconds since 1970. */
     const struct access_keys *keys;
     const char *peer_address; /* See stream.peer_address. May be NULL. */
+    struct stream
+        *stream;   /* Receives the reports of failed authentications. May be NULL. */
     size_t unsent; /* The bytes of earlier output that the socket has not accepted. */
     struct bytes *out; /* Receives the output for the socket. */
     size_t begin;      /* Internal: the size of out when parsing began. */

@@ -152,6 +152,17 @@ is_digest_of(struct hasher *hasher, struct slice value, struct slice body)
     return slice_equal(value, slice_of(text, HEX_TEXT_BYTES));
 }
 
+/* Reports a failed authentication and returns its error code. */
+static enum smq_code
+reject(const struct http_exchange *x,
+       struct slice id,
+       enum smq_code code,
+       const char *reason)
+{
+    http_auth_failed(x, AUTH_SMQ, id, reason);
+    return code;
+}
+
 enum smq_code
 smq_signature_check(struct http_exchange *x,
                     struct hasher *hasher,
@@ -168,21 +179,21 @@ smq_signature_check(struct http_exchange *x,
     if (value.data == NULL)
         return SMQ_NO_AUTHORIZATION;
     if (date.data == NULL)
-        return SMQ_NO_DATE;
+        return reject(x, slice_of(NULL, 0), SMQ_NO_DATE, "missing date");
     if (!read_authorization(value, &a))
-        return SMQ_AUTHORIZATION;
+        return reject(x, slice_of(NULL, 0), SMQ_AUTHORIZATION, AUTH_MALFORMED);
     if (http_date_parse(date, &date_ms) != ST_OK)
-        return SMQ_DATE;
+        return reject(x, a.id, SMQ_DATE, "malformed date");
     if (!is_fresh(date_ms, x->now_ms))
-        return SMQ_EXPIRED;
+        return reject(x, a.id, SMQ_EXPIRED, "expired signature");
     const struct access_key *key = access_key_find(x->keys, a.id);
     if (key == NULL)
-        return SMQ_KEY;
+        return reject(x, a.id, SMQ_KEY, "unknown access key");
     bytes_clear(text);
     put_text_to_sign(r, date, text);
     if (!is_signed(hasher, key, x->now_ms, slice_of(text->data, text->size),
                    a.signature, &x->credential))
-        return SMQ_SIGNATURE;
+        return reject(x, a.id, SMQ_SIGNATURE, "wrong signature");
     struct slice digest = http_header(r, "content-md5");
     if (digest.size > 0 && !is_digest_of(hasher, digest, r->body))
         return SMQ_DIGEST;

@@ -295,36 +295,49 @@ put_text_to_sign(struct signature_checker *c, const struct claim *claim)
     return slice_of(c->canonical.data + begin, c->canonical.size - begin);
 }
 
+/* Works like signature_check(), and stores what the client has claimed in *claim-> */
+static struct sqs_error
+check_claim(struct signature_checker *c,
+            const struct http_exchange *x,
+            struct claim *claim,
+            struct signer *ret_signer)
+{
+    struct sqs_error error = read_claim(c, x->request, claim);
+    if (error.fault == FAULT_NONE)
+        error = check_date(claim, x->now_ms);
+    if (error.fault != FAULT_NONE)
+        return error;
+    const struct access_key *key = access_key_find(x->keys, claim->scope[0]);
+    if (key == NULL)
+        return sqs_refuse(FAULT_UNKNOWN_KEY, NULL);
+    uint8_t body[SHA256_BYTES];
+    hash_sha256(c->hasher, x->request->body, body);
+    bytes_clear(&c->canonical);
+    error = canonical_put(x->request, claim->signed_headers, &c->canonical);
+    if (error.fault != FAULT_NONE)
+        return error;
+    hash_put_hex(&c->canonical, slice_of(body, sizeof(body)));
+    struct slice to_sign = put_text_to_sign(c, claim);
+    for (int i = 0; i < 2; i++) {
+        struct slice secret = slice_of(key->secret[i], key->secret_size[i]);
+        if (secret.size == 0 || (i == 1 && x->now_ms >= key->until_ms) ||
+            !is_signed_with(c, claim, secret, to_sign))
+            continue;
+        *ret_signer =
+            (struct signer){key, claim->scope[2], access_credential(key, (unsigned)i)};
+        return sqs_no_error();
+    }
+    return sqs_refuse(FAULT_SIGNATURE, NULL);
+}
+
 struct sqs_error
 signature_check(struct signature_checker *c,
                 const struct http_exchange *x,
                 struct signer *ret_signer)
 {
     struct claim claim = {0};
-    struct sqs_error error = read_claim(c, x->request, &claim);
-    if (error.fault == FAULT_NONE)
-        error = check_date(&claim, x->now_ms);
-    if (error.fault != FAULT_NONE)
-        return error;
-    const struct access_key *key = access_key_find(x->keys, claim.scope[0]);
-    if (key == NULL)
-        return sqs_refuse(FAULT_UNKNOWN_KEY, NULL);
-    uint8_t body[SHA256_BYTES];
-    hash_sha256(c->hasher, x->request->body, body);
-    bytes_clear(&c->canonical);
-    error = canonical_put(x->request, claim.signed_headers, &c->canonical);
-    if (error.fault != FAULT_NONE)
-        return error;
-    hash_put_hex(&c->canonical, slice_of(body, sizeof(body)));
-    struct slice to_sign = put_text_to_sign(c, &claim);
-    for (int i = 0; i < 2; i++) {
-        struct slice secret = slice_of(key->secret[i], key->secret_size[i]);
-        if (secret.size == 0 || (i == 1 && x->now_ms >= key->until_ms) ||
-            !is_signed_with(c, &claim, secret, to_sign))
-            continue;
-        *ret_signer =
-            (struct signer){key, claim.scope[2], access_credential(key, (unsigned)i)};
-        return sqs_no_error();
-    }
-    return sqs_refuse(FAULT_SIGNATURE, NULL);
+    struct sqs_error error = check_claim(c, x, &claim, ret_signer);
+    if (error.fault != FAULT_NONE && error.fault != FAULT_NO_TOKEN)
+        http_auth_failed(x, AUTH_SQS, claim.scope[0], fault_info(error.fault)->code);
+    return error;
 }

@@ -82,7 +82,9 @@ retry_later(struct stream *s)
 
 /* --- Login --- */
 
-static void
+/* Replies to the login or schedules another check. Returns true if the key is wrong, and false if
+ * it is valid or the node has suspended all keys. */
+static bool
 check_key(struct stream *s)
 {
     const struct websocket_thread_context *context = s->thread_context;
@@ -94,7 +96,9 @@ check_key(struct stream *s)
         reply(s, s->ops->admit(s, key->number) ? 0 : FAILURE_QUOTA_CONNECTIONS);
     else if (!retry_later(s))
         reply(s, keys->may_be_old ? FAILURE_UNKNOWN : FAILURE_LOGIN);
+    bool is_wrong = key == NULL && !keys->is_suspended;
     access_keys_put(keys);
+    return is_wrong;
 }
 
 void
@@ -141,6 +145,7 @@ control_conn_log_in(struct stream *s, const struct ws_event *e)
     struct request_parser *p = context->parser;
     struct slice echoed = slice_of(NULL, 0);
     uint16_t code = 0;
+    bool is_wrong = false;
     if (e->opcode != WS_TEXT) {
         code = FAILURE_LOGIN_BINARY;
     } else if (json_parse(&p->object, e->payload) != JSON_IS_OBJECT) {
@@ -160,7 +165,12 @@ control_conn_log_in(struct stream *s, const struct ws_event *e)
     else if (code != 0)
         reply(s, code);
     else
-        check_key(s);
+        is_wrong = check_key(s);
+    if (is_wrong || code == FAILURE_LOGIN)
+        s->ops->auth_failed(s, &(struct auth_failure){AUTH_CONTROL,
+                                                      slice_from_text(c->login.id),
+                                                      code == 0 ? AUTH_WRONG_CREDENTIALS
+                                                                : AUTH_MALFORMED});
 }
 
 /* --- Commands --- */

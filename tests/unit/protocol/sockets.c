@@ -63,11 +63,19 @@ tenant_pending_bytes(struct stream *s)
     return s->pending_bytes;
 }
 
+static void
+auth_failed(struct stream *s, const struct auth_failure *failure)
+{
+    (void)s;
+    (void)failure;
+}
+
 void
 sockets_open(struct sockets *s, const struct protocol *protocol, const void *options)
 {
     static const struct stream_ops ops = {
-        find_queue, log_in, log_out, peer_name, may_copy, admit, tenant_pending_bytes};
+        find_queue,           log_in,     log_out, peer_name, may_copy, admit,
+        tenant_pending_bytes, auth_failed};
     memset(s, 0, sizeof(*s));
     s->protocol = protocol;
     s->tick.now_ms = 1000;

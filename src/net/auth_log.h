@@ -1,0 +1,11 @@
+/* Logs failed authentications for all protocols. */
+#ifndef HF_NET_AUTH_LOG_H
+#define HF_NET_AUTH_LOG_H
+
+#include "rpc/auth_failure.h"
+
+/* Logs the event auth.failed with a rate limit. peer_address has the format of
+ * stream.peer_address. Any thread may call this function. */
+void auth_log_failure(const struct auth_failure *failure, const char *peer_address);
+
+#endif
