@@ -12,6 +12,9 @@
 #include "broker/scan.h"
 #include "protocol/websocket/reply.h"
 
+#include <assert.h>
+#include <string.h>
+
 #define REPLY_MAX_BYTES (LIMIT_FRAME_BYTES - 64)
 /* A command that waits for a scan of paged-out messages (broker/scan.h) fails this long
  * before its deadline. If another node has forwarded the command, the error then
@@ -155,6 +158,23 @@ dispatcher_begin(struct dispatcher *e, struct command *command, struct slice lin
     else
         command_fail(command, EXIT_USAGE,
                      "malformed request: expected {\"argv\":[\"noun\",\"verb\"]}");
+}
+
+void
+command_request_leader(const struct command *parent,
+                       const char *const *argv,
+                       void (*done_cb)(void *ctx, struct command *command),
+                       void *done_ctx)
+{
+    struct command *command = command_new(parent->node, done_cb, done_ctx);
+    assert(parent->own_queue ==
+           NULL); /* A WebSocket client's identity cannot be forwarded. */
+    if (parent->login != NULL)
+        command_set_login(command, &parent->login->given);
+    command->actor = parent->actor;
+    for (; *argv != NULL; argv++)
+        command->argv[command->argc++] = mem_copy(*argv, strlen(*argv) + 1);
+    dispatcher_run(control_dispatcher(parent->node->control), command);
 }
 
 static enum status

@@ -64,16 +64,6 @@ control_handle_rpc(struct control *c, struct rpc_msg *rpc)
     rpc_free(rpc);
 }
 
-void
-control_request_leader(struct node *n,
-                       const char *line,
-                       void (*done_cb)(void *ctx, struct command *command),
-                       void *done_ctx)
-{
-    dispatcher_begin(&n->control->dispatcher, command_new(n, done_cb, done_ctx),
-                     slice_from_text(line));
-}
-
 enum status
 control_frame(struct control *c, uint64_t peer, uint8_t kind, struct slice body)
 {

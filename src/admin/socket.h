@@ -133,14 +133,15 @@ command_fail(struct command *command, enum control_exit exit, const char *format
  * derives the exit code from it. */
 void command_refuse(struct command *command, unsigned code, const char *format, ...)
     PRINTF_LIKE(3, 4);
-/* Runs a {"argv":[...]} line on the leader, which may be this node. Calls done_cb with
- * the result or an error by the deadline, possibly before returning. */
-void control_request_leader(struct node *n,
-                            const char *line,
+/* Runs a new command on the leader, which may be this node, with the identity and the
+ * permissions of the command `parent`. argv ends with NULL and is copied. Calls done_cb with the
+ * result or an error by the deadline, possibly before returning. */
+void command_request_leader(const struct command *parent,
+                            const char *const *argv,
                             void (*done_cb)(void *ctx, struct command *command),
                             void *done_ctx);
-/* Runs a COMMAND_HERE command on a peer, and otherwise works like
- * control_request_leader(). */
+/* Runs a {"argv":[...]} line with a COMMAND_HERE command on a peer, with all permissions. Calls
+ * done_cb like command_request_leader(). */
 void control_request_peer(struct node *n,
                           uint64_t peer,
                           const char *line,

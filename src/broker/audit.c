@@ -18,6 +18,9 @@
 #include <assert.h>
 #include <string.h>
 
+/* The maximum size of a command's argument in the details of an event, before escaping. */
+#define DETAIL_TEXT_BYTES 128
+
 /* An event under construction. */
 struct draft {
     struct record_event fields;
@@ -71,7 +74,10 @@ finish(struct broker *b, struct draft *d)
     record.type = RECORD_EVENT;
     record.queue = 0;
     record.event = d->fields;
-    record.event.details = slice_of(d->details.data, d->details.size);
+    /* Oversized details would make the record invalid, after the change was already decided. */
+    record.event.details = d->details.size <= EVENT_DETAILS_BYTES
+                               ? slice_of(d->details.data, d->details.size)
+                               : slice_from_text("\"truncated\":true");
     assert(batch_slot(&b->batches, batch_open_number(b))->is_sync);
     /* Encode the record before events_add(), which may evict an old event that the
      * record's fields point into. */
@@ -240,6 +246,31 @@ audit_format_version(struct broker *b)
     begin(b, &d, EVENT_FORMAT_VERSION, NULL);
     json_put_u64(&d.w, "format_version", b->state->format_version);
     finish(b, &d);
+}
+
+/* --- Downloads and members --- */
+
+static void
+put_unless_null(struct draft *d, const char *name, const char *text)
+{
+    if (text != NULL)
+        json_put_text(&d->w, name,
+                      utf8_prefix(slice_from_text(text), DETAIL_TEXT_BYTES));
+}
+
+uint64_t
+broker_audit_node(struct broker *b, const struct node_event *event)
+{
+    struct draft d;
+    assert(b->is_leading);
+    batch_begin(b, true);
+    begin(b, &d, event->action, NULL);
+    json_put_u64(&d.w, "node", event->node);
+    put_unless_null(&d, "queue", event->queue);
+    put_unless_null(&d, "address", event->address);
+    put_unless_null(&d, "role", event->role);
+    finish(b, &d);
+    return batch_open_number(b);
 }
 
 /* --- Messages --- */

@@ -17,6 +17,20 @@ struct leader_queue;
  * broker_tick(). broker_handle() sets the actor itself. */
 void broker_set_actor(struct broker *b, const struct actor *actor);
 
+/* Describes an action of an admin command that does not change the replicated state. */
+struct node_event {
+    enum event_action action;
+    uint64_t node; /* The node that sends a download, or whose membership changes. */
+    /* The remaining fields are valid UTF-8, or NULL if they do not apply. */
+    const char *queue;
+    const char *address;
+    const char *role;
+};
+
+/* Adds an audit event for the current actor, and returns the batch that contains it. The
+ * broker must be leading, and leadership must not be in transfer. */
+uint64_t broker_audit_node(struct broker *b, const struct node_event *event);
+
 /* The audit functions below are private to src/broker. Each adds an event to the open
  * batch. The caller must have called batch_begin() with is_sync set, so that the batch
  * is fsynced, because an event that a client has read must never be lost. */

@@ -16,9 +16,14 @@ const TASK_OUTCOMES = { finished: "finished", cancelled: "stopped", failed: "cou
 
 /** The description of each action. The name of the affected object is appended to it. */
 const ACTION_TEXTS = {
+  "archive.download": () => "downloaded topic archives",
   "archive.drop": () => "dropped part of the archive of",
   "archive.trimmed": () => "freed disk space by trimming the archive of",
   "backlog.drop": (details) => `deleted ${count(details.count, "unreadable message")} from`,
+  "backup.download": () => "downloaded a backup",
+  "cluster.add": ({ node }) => `added node ${node}`,
+  "cluster.invite": ({ node }) => `invited node ${node}`,
+  "cluster.remove": ({ node }) => `removed node ${node}`,
   "cluster.format_version": (details) => `raised the format version to ${details.format_version}`,
   "dlq.purge": (details) => `deleted ${count(details.count, "dead letter")} from`,
   "dlq.redrive": (details) => `retried ${count(details.count, "dead letter")} from`,

@@ -87,7 +87,12 @@ enum events_list {
     X(EVENT_DROP, "archive.drop", EVENTS_AUDIT) \
     X(EVENT_BACKLOG_DROP, "backlog.drop", EVENTS_AUDIT) \
     X(EVENT_QUEUE_PAUSE, "queue.pause", EVENTS_AUDIT) \
-    X(EVENT_QUEUE_RESUME, "queue.resume", EVENTS_AUDIT)
+    X(EVENT_QUEUE_RESUME, "queue.resume", EVENTS_AUDIT) \
+    X(EVENT_BACKUP, "backup.download", EVENTS_AUDIT) \
+    X(EVENT_ARCHIVE_DOWNLOAD, "archive.download", EVENTS_AUDIT) \
+    X(EVENT_INVITE, "cluster.invite", EVENTS_AUDIT) \
+    X(EVENT_MEMBER_ADD, "cluster.add", EVENTS_AUDIT) \
+    X(EVENT_MEMBER_REMOVE, "cluster.remove", EVENTS_AUDIT)
 
 enum event_action {
 #define X(constant, name, lists) constant,

@@ -1,8 +1,8 @@
 /* Implements the backup commands, which stream a snapshot of this node and its backlog
  * segments to holdfastctl.
  *
- * 1. BACKUP_REQUESTING: The leader returns a log index that covers all confirmed
- *    changes, and verifies that it is still the leader.
+ * 1. BACKUP_REQUESTING: The leader records the backup in the audit log, and returns a log
+ *    index that covers that event and all confirmed changes.
  * 2. BACKUP_APPLYING: This node waits until it has applied that index.
  * 3. BACKUP_SNAPSHOTTING: This node takes a snapshot, unless its newest one includes the
  *    index.
@@ -16,6 +16,7 @@
  *
  * A backup therefore costs one snapshot, and a slow reader costs only the disk space of the
  * files that are not sent yet. Only one backup at a time can be in steps 1 to 4. */
+#include "admin/args.h"
 #include "admin/commands/backup_section.h"
 #include "admin/commands/table.h"
 #include "admin/stream.h"
@@ -24,6 +25,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/version.h"
+#include "broker/audit.h"
 #include "queue/snapshot_scan.h"
 #include "raft/disk/snapshot_read.h"
 #include "replica/backlog_pins.h"
@@ -469,21 +471,51 @@ handle_backup_stream(struct command *command)
     b->source->backlog.files = store_dir(n->config->data_dir, STORE_BACKLOG);
     backlog_pin_all(n->replica, &b->source->pin);
     n->backup = b;
-    control_request_leader(n, "{\"argv\":[\"backup\",\"position\"]}", position_reply_cb,
-                           b);
+    backup_announce(command, "state", position_reply_cb, b);
 }
 
-/* Replies with a log index that covers all changes confirmed so far. The reply waits
- * for a barrier, which is a batch that commits only if this node is still the
- * leader. */
+/* --- The audit event --- */
+
 void
-handle_backup_position(struct command *command)
+backup_announce(const struct command *command,
+                const char *part,
+                void (*done_cb)(void *ctx, struct command *reply),
+                void *ctx)
 {
-    struct node *n = command->node;
+    char node[24];
+    const char *queue = command->options.queue;
+    (void)snprintf(node, sizeof node, "%llu",
+                   (unsigned long long)command->node->config->node_id);
+    const char *const argv[] = {
+        "backup", "position", part, node, queue != NULL ? "--queue" : NULL,
+        queue,    NULL};
+    command_request_leader(command, argv, done_cb, ctx);
+}
+
+static void
+reply_position_cb(struct command *command)
+{
     struct json_writer w;
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
-    json_put_u64(&w, "index", replica_state(n->replica)->applied);
+    json_put_u64(&w, "index", replica_state(command->node->replica)->applied);
     json_object_end(&w);
-    command_wait_batch(command, broker_barrier(replica_broker(n->replica)));
+    command_done(command);
+}
+
+/* Records a download in the audit log, and replies with a log index that covers all changes
+ * confirmed so far. The reply waits for the commit of the event, which also proves that this
+ * node is still the leader. */
+void
+handle_backup_position(struct command *command)
+{
+    const struct node_event event = {
+        .action = strcmp(command->args[0], "archive") == 0 ? EVENT_ARCHIVE_DOWNLOAD
+                                                           : EVENT_BACKUP,
+        .node = command_integer(command->args[1]),
+        .queue = command->options.queue,
+    };
+    command->then_cb = reply_position_cb;
+    command_wait_batch(
+        command, broker_audit_node(replica_broker(command->node->replica), &event));
 }

@@ -91,10 +91,18 @@ reply_cb(void *ctx, struct command *command, const struct store_listing *listing
     command_done(command);
 }
 
-void
-handle_backup_archive(struct command *command)
+/* Starts the download after the leader has recorded it in the audit log. */
+static void
+announced_cb(void *ctx, struct command *reply)
 {
+    struct command *command = ctx;
     struct archive_scope scope = {.topic = 0};
+    if (reply->exit != EXIT_DONE) {
+        command_fail(command, reply->exit, "%.*s", (int)reply->text.size,
+                     (const char *)reply->text.data);
+        return;
+    }
+    command->deadline_ms = node_now_ms() + CONTROL_DEADLINE_MS;
     if (command->options.queue != NULL) {
         const struct queue *q =
             command_find(command, KIND_QUEUE, command->options.queue);
@@ -105,4 +113,10 @@ handle_backup_archive(struct command *command)
     }
     archive_scan_begin(command, &scope,
                        &(struct archive_scan_callbacks){.reply_cb = reply_cb});
+}
+
+void
+handle_backup_archive(struct command *command)
+{
+    backup_announce(command, "archive", announced_cb, command);
 }

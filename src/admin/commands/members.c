@@ -11,6 +11,7 @@
 #include "base/file.h"
 #include "base/json.h"
 #include "base/log.h"
+#include "broker/audit.h"
 #include "cluster/address.h"
 #include "raft/change.h"
 #include "raft/members.h"
@@ -203,6 +204,25 @@ refuse_change(struct command *command,
                      "node %llu cannot be added: another member has that address", id);
 }
 
+/* Records a step of a change in the audit log. `next` is the member list after the step. */
+static void
+audit_step(struct node *n,
+           const struct rlog_change *change,
+           const struct rlog_members *next)
+{
+    const struct rlog_member *m = rlog_members_find(next, change->id);
+    const struct node_event event = {
+        .action = change->target == RLOG_TARGET_REMOVED ? EVENT_MEMBER_REMOVE
+                                                        : EVENT_MEMBER_ADD,
+        .node = change->id,
+        .address = m != NULL ? m->address : NULL,
+        .role = m == NULL     ? "none"
+                : m->is_voter ? "voter"
+                              : "standby",
+    };
+    (void)broker_audit_node(replica_broker(n->replica), &event);
+}
+
 /* Performs the next step of the change and replies with its state. */
 static void
 take_step(struct command *command, struct rlog_change *change)
@@ -231,17 +251,22 @@ take_step(struct command *command, struct rlog_change *change)
         replica_transfer(command->node->replica, 0, node_now_ms()) == ST_OK)
         log_event(LOG_INFO, "leader.step_down", "to=0 cause=removal");
     if (state == RLOG_CHANGE_STEP) {
-        enum status st = rlog_change_members(log, &next, &index);
+        /* The audit event cannot be added during a leadership transfer. */
+        enum status st = replica_is_transferring(r)
+                             ? ST_AGAIN
+                             : rlog_change_members(log, &next, &index);
         if (st == ST_AGAIN)
             state = RLOG_CHANGE_BUSY;
         else if (st != ST_OK) {
             command_fail(command, st == ST_NOTLEADER ? EXIT_NO_LEADER : EXIT_FAILED,
                          "the membership change failed: %s", status_name(st));
             return;
-        } else
+        } else {
             log_event(LOG_INFO, "cluster.change", "node=%llu index=%llu members=%u",
                       (unsigned long long)change->id, (unsigned long long)index,
                       (unsigned)next.count);
+            audit_step(command->node, change, &next);
+        }
     }
     print_change(command, &s, change, &lack, state);
 }
@@ -423,5 +448,8 @@ handle_cluster_invite(struct command *command)
     json_put_text(&w, "ca", slice_of(ca.data, ca.size));
     json_object_end(&w);
     bytes_fini(&ca);
-    command_done(command);
+    /* The reply contains the cluster token, so it waits until the audit event is committed. */
+    const struct node_event event = {
+        .action = EVENT_INVITE, .node = id, .address = command->args[1]};
+    command_wait_batch(command, broker_audit_node(replica_broker(n->replica), &event));
 }
