@@ -110,10 +110,28 @@ enum queue_tier {
     TIER_DEV = 1, /* The base protocol's Dev/test tier. */
 };
 
-/* The name, range, defaults and explanation of a setting. */
+/* The permission that a change of a setting requires. It is the permission of the command that
+ * has the same effect, so that a setting cannot be used to bypass that command's check. */
+enum setting_guard {
+    /* The manage or admin permission. Such a setting can at worst delete the queue's messages,
+     * as a purge does. Only these settings and GUARD_TARGET settings may be writable with
+     * setcfg or as SQS and SMQ attributes. */
+    GUARD_MANAGE,
+    /* Like GUARD_MANAGE, and also the publish permission on the queue that the value names. */
+    GUARD_TARGET,
+    /* The manage or admin permission on the subscription's topic. */
+    GUARD_TOPIC,
+    /* The admin permission, because the setting limits the resources of the queue. */
+    GUARD_LIMIT,
+    /* The admin permission, because the setting deletes the queue or a topic's archive. */
+    GUARD_DELETE,
+};
+
+/* The name, permission, range, defaults and explanation of a setting. */
 struct setting_info {
     const char *name; /* The name in getcfg and setcfg. */
-    bool is_writable;
+    bool is_writable; /* True if setcfg may change the setting. */
+    enum setting_guard guard;
     /* min and max are the range for setcfg, or the range of initial values if the
      * setting is read-only. */
     uint64_t min;

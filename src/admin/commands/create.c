@@ -104,6 +104,9 @@ create(struct creation *c)
         subscription_defaults(spec->settings);
     if (c->is_declared && c->kind != KIND_TOPIC)
         spec->settings[SETTING_DISPATCH] = DISPATCH_ROUND_ROBIN;
+    if (c->kind == KIND_QUEUE)
+        command_protect_limits(&c->settings,
+                               spec->settings[SETTING_DELETE_UNUSED_SECS]);
     for (uint32_t i = 0; i < c->settings.count; i++)
         spec->settings[c->settings.items[i].id] = c->settings.items[i].value;
     if (c->kind == KIND_SUBSCRIPTION)

@@ -110,6 +110,6 @@ void
 handle_msg_move(struct command *command)
 {
     if (command->options.to == NULL ||
-        caller_require(command, ACCESS_PUBLISH | ACCESS_MANAGE, command->options.to))
+        caller_require(command, ACCESS_PUBLISH, command->options.to))
         command_bulk_task(command, TASK_MOVE);
 }

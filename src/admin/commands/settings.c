@@ -87,8 +87,7 @@ read_target(struct command *command, const char *name, uint64_t *ret_number)
 {
     const struct state *s = replica_state(command->node->replica);
     const struct queue *q = state_queue_by_name(s, slice_from_text(name));
-    if (name[0] != '\0' &&
-        !caller_require(command, ACCESS_PUBLISH | ACCESS_MANAGE, name))
+    if (name[0] != '\0' && !caller_require(command, ACCESS_PUBLISH, name))
         return false;
     if (name[0] != '\0' && (q == NULL || strcmp(name, command->args[0]) == 0)) {
         command_fail(command, q == NULL ? EXIT_NOT_FOUND : EXIT_USAGE,
@@ -186,6 +185,19 @@ command_read_settings(struct command *command,
     }
     *ret_set = set;
     return true;
+}
+
+void
+command_protect_limits(struct record_settings_set *set, uint64_t delete_unused_secs)
+{
+    bool has_limit = false;
+    for (uint32_t i = 0; i < set->count; i++)
+        has_limit = has_limit || setting_info(set->items[i].id)->guard == GUARD_LIMIT;
+    if (!has_limit || delete_unused_secs == 0 ||
+        has_setting(set, SETTING_DELETE_UNUSED_SECS))
+        return;
+    set->items[set->count].id = SETTING_DELETE_UNUSED_SECS;
+    set->items[set->count++].value = 0;
 }
 
 /* Copies the string `given` to `out`, or does nothing if `given` is NULL. Returns false
@@ -301,16 +313,21 @@ describe(struct command *command,
     bytes_fini(&notes);
 }
 
-/* Resource quotas require the admin permission, as creating a queue does. A
- * subscription's daily task limits require a permission on its topic. */
+/* command_read_settings() checks the second permission of a GUARD_TARGET setting. */
 struct setting_permission
 command_setting_permission(const struct queue *q, enum setting_id id)
 {
-    bool is_quota = id == SETTING_ARCHIVE_MAX_BYTES ||
-                    (id < SETTING_BASE_COUNT && !setting_info(id)->is_writable);
-    const struct queue *owner = (OF_DAYS >> id & 1) != 0 ? q->subscription->topic : q;
-    return (struct setting_permission){is_quota ? ACCESS_ADMIN : ACCESS_TO_SET,
-                                       owner->name};
+    switch (setting_info(id)->guard) {
+    case GUARD_MANAGE:
+    case GUARD_TARGET:
+        return (struct setting_permission){ACCESS_TO_SET, q->name};
+    case GUARD_TOPIC:
+        return (struct setting_permission){ACCESS_TO_SET, q->subscription->topic->name};
+    case GUARD_LIMIT:
+    case GUARD_DELETE:
+        break;
+    }
+    return (struct setting_permission){ACCESS_ADMIN, q->name};
 }
 
 /* Changes the queue's settings and then the subscription's filter. The settings come
@@ -358,6 +375,8 @@ handle_set(struct command *command)
         if (!caller_require(command, needed.permissions, needed.name))
             return;
     }
+    if (command_kind_of(command, q) == KIND_QUEUE)
+        command_protect_limits(&set, q->settings[SETTING_DELETE_UNUSED_SECS]);
     if (o->kinds == NULL && o->prefix == NULL) {
         change(command, q, &set, NULL);
         return;

@@ -33,6 +33,12 @@ bool command_read_settings(struct command *command,
                            enum queue_kind kind,
                            enum settings_use use,
                            struct record_settings_set *ret_set) MUST_USE;
+/* Adds delete-unused-secs=0 to the settings of a plain queue if they include a limit and do not
+ * include delete-unused-secs. Otherwise a client could wait until the queue is deleted, and have
+ * AMQP create it again without the limit. delete_unused_secs is the value that would apply
+ * without this call. */
+void command_protect_limits(struct record_settings_set *set,
+                            uint64_t delete_unused_secs);
 /* Updates filter from --kinds and --prefix, where present, and validates it. On
  * failure, sends an error reply, frees the command and returns false. */
 bool command_read_filter(struct command *command, struct filter *filter) MUST_USE;

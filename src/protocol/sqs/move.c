@@ -19,8 +19,8 @@ move_start_request(struct request_state *a)
     if (target.size > API_NAME_BYTES ||
         (in->destination.data != NULL && target.size == 0))
         return sqs_request_refuse(FAULT_NO_RESOURCE, NULL);
-    if (target.size > 0 && (access_permissions(a->signer.key, target) &
-                            (ACCESS_PUBLISH | ACCESS_MANAGE)) == 0)
+    if (target.size > 0 &&
+        (access_permissions(a->signer.key, target) & ACCESS_PUBLISH) == 0)
         return sqs_request_refuse(FAULT_DENIED, NULL);
     if (target.size > 0 &&
         (sqs_is_fifo(target) != a->is_fifo || slice_equal(target, a->queue)))

@@ -149,8 +149,7 @@ set_policy(struct request_state *a, struct slice text, struct api_request *api_r
         return sqs_refuse(FAULT_PARAMETER,
                           "The dead letter queue must have the same type (FIFO or "
                           "standard) as its source queue.");
-    if ((access_permissions(a->signer.key, target) &
-         (ACCESS_PUBLISH | ACCESS_MANAGE)) == 0)
+    if ((access_permissions(a->signer.key, target) & ACCESS_PUBLISH) == 0)
         return sqs_refuse(FAULT_DENIED, NULL);
     api_request->target_size = (uint8_t)target.size;
     memcpy(api_request->target, target.data, target.size);
