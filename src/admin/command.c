@@ -38,6 +38,8 @@ command_set_login(struct command *command, const struct access_login *login)
 static void
 command_free(struct command *command)
 {
+    if (command->node->replica != NULL) /* It is NULL if the node is stopping. */
+        admin_job_end(replica_broker(command->node->replica), &command->charge);
     for (size_t i = 0; i < command->argc; i++)
         mem_free(command->argv[i]);
     bytes_fini(&command->json);

@@ -227,6 +227,33 @@ command_wait_batch(struct command *command, uint64_t batch)
 }
 
 bool
+command_begin_job(struct command *command)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    const struct state *s = replica_state(command->node->replica);
+    const char *own = command->own_queue != NULL ? command->own_queue : "";
+    if (command->charge.owner != 0)
+        return true;
+    broker_set_actor(b, &command->actor);
+    struct tenant *t =
+        admin_job_tenant(b, state_queue_by_name(s, slice_from_text(own)));
+    unsigned code = admin_job_admit(b, t);
+    if (code != 0) {
+        command_refuse(command, code, "%s", failure_text(code));
+        return false;
+    }
+    admin_job_begin(b, &command->charge, t);
+    return true;
+}
+
+bool
+command_is_abandoned(const struct command *command)
+{
+    return command->progress_cb != NULL &&
+           !command->progress_cb(command->done_ctx, slice_of(NULL, 0));
+}
+
+bool
 command_has_scanned(struct command *command,
                     enum status status,
                     void (*retry_cb)(struct command *command))
@@ -239,6 +266,8 @@ command_has_scanned(struct command *command,
         command_refuse(command, code, "%s", failure_text(code));
         return false;
     }
+    if (!command_begin_job(command))
+        return false;
     bytes_clear(&command->json);
     bytes_clear(&command->text);
     command->then_cb = retry_cb;
@@ -349,6 +378,9 @@ tick_scanning(struct dispatcher *e, uint64_t now_ms)
             command_fail(command, EXIT_NO_LEADER,
                          "leadership was lost while the command was reading messages "
                          "from the disk: run it again");
+        } else if (retry_cb == command_run && command_is_abandoned(command)) {
+            /* A command that restarts from the beginning has had no effect yet. */
+            command_fail(command, EXIT_FAILED, "the client has disconnected");
         } else if (replica_is_transferring(replica)) {
             list_push_back(&e->scanning, &command->link);
             (void)is_late(command, now_ms);

@@ -165,7 +165,8 @@ progress_cb(void *ctx, struct slice json)
     struct http_job *job = ctx;
     if (!enforce(job, &job->command->grant))
         return false;
-    if (job->conn != 0 && job->form == ADMIN_REQUEST_LINE && job->out.size == 0) {
+    if (json.size > 0 && job->conn != 0 && job->form == ADMIN_REQUEST_LINE &&
+        job->out.size == 0) {
         command_write_progress(json, &job->out);
         send_next(job);
     }

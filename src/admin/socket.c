@@ -172,7 +172,7 @@ client_progress_cb(void *ctx, struct slice json)
 {
     struct control_connection *client = ctx;
     struct bytes line = {0};
-    if (client->is_closing || client->is_writing)
+    if (json.size == 0 || client->is_closing || client->is_writing)
         /* Skip progress lines while the client is not reading. */
         return !client->is_closing;
     command_write_progress(json, &line);

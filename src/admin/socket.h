@@ -18,6 +18,7 @@
 #define HF_ADMIN_SOCKET_H
 
 #include "base/exit_code.h"
+#include "broker/admin_jobs.h"
 #include "command/table.h"
 #include "node/node.h"
 
@@ -90,12 +91,13 @@ struct command {
     uint64_t batch;
     /* Called when the batch commits. If it is NULL, the command completes then. */
     void (*then_cb)(struct command *command);
+    struct admin_job charge; /* See command_begin_job(). */
     void *job; /* The handler's private data, which is freed with the command. */
     /* The data that follows the reply, or NULL. The command owns it. */
     struct control_stream *stream;
     void (*done_cb)(void *ctx, struct command *command);
     /* Reports progress, and may be NULL. Returns false if the client has
-     * disconnected. */
+     * disconnected. If json is empty, it only checks the connection. */
     bool (*progress_cb)(void *ctx, struct slice json);
     void *done_ctx;
 };
@@ -147,6 +149,13 @@ void control_request_peer(struct node *n,
                           const char *line,
                           void (*done_cb)(void *ctx, struct command *command),
                           void *done_ctx);
+/* Counts the command as an admin job of its caller (broker/admin_jobs.h) until it completes. Does
+ * nothing if the command is already counted. If the caller's quota is exhausted, sends an error
+ * reply, frees the command and returns false. */
+bool command_begin_job(struct command *command) MUST_USE;
+/* Returns true if the command's client is known to have disconnected. That is never known for a
+ * command that another node has forwarded. */
+bool command_is_abandoned(const struct command *command);
 /* Takes ownership of the command. When the batch commits, calls then_cb or sends the
  * reply. Fails the command if leadership is lost or the deadline passes first. */
 void command_wait_batch(struct command *command, uint64_t batch);
@@ -154,7 +163,7 @@ void command_wait_batch(struct command *command, uint64_t batch);
  * (broker/scan.h) has returned `status`. If `status` is ST_AGAIN, ST_TIMEOUT or ST_IO,
  * this function takes ownership of the command, discards the command's output and
  * returns false. After ST_AGAIN, the dispatcher calls retry_cb in the next event loop
- * iteration, or fails the command if its deadline is near. After ST_TIMEOUT or ST_IO,
+ * iteration, or fails the command if its deadline is near or its caller has too many jobs. After ST_TIMEOUT or ST_IO,
  * the command fails. */
 bool command_has_scanned(struct command *command,
                          enum status status,

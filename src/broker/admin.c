@@ -50,10 +50,10 @@ refuse(struct broker *b, struct client *c, struct request *r, unsigned code)
 static void
 refuse_or_park(struct broker *b, struct client *c, struct request *r, unsigned code)
 {
-    if (code != ADMIN_WAITS)
+    if (code == ADMIN_WAITS)
+        code = park_admin(b, c, r);
+    if (code != 0)
         refuse(b, c, r, code);
-    else if (!park_admin(b, c, r))
-        refuse(b, c, r, FAILURE_BACKLOG_SEARCH);
 }
 
 void

@@ -200,7 +200,7 @@ client_free(struct broker *b, struct client *c)
     client_set_presettled_bytes(b, c, 0);
     c->lq->used_ms = b->clock.time_ms;
     timer_cancel(b, &c->push);
-    parked_forget_client(c);
+    parked_forget_client(b, c);
     if (list_is_linked(&c->in_copy))
         list_remove(&c->in_copy);
     if (list_is_linked(&c->in_verify))

@@ -4,6 +4,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/access.c src/broker/access.h \
 	src/broker/ack_timeout.c src/broker/ack_timeout.h \
 	src/broker/admin.c src/broker/admin.h \
+	src/broker/admin_jobs.c src/broker/admin_jobs.h \
 	src/broker/admin_read.c src/broker/admin_read.h \
 	src/broker/api.c src/broker/api.h \
 	src/broker/api_move.c \

@@ -270,6 +270,7 @@ struct broker {
     struct timer secret_expiry; /* Runs until keys->expires_ms. */
     struct parking parking;
     struct scans scans;
+    uint32_t admin_jobs; /* The jobs of all tenants (broker/admin_jobs.h). */
     /* Limits the rate at which the segments of large queues are read to find expired
      * messages (broker/backlog_expiry.h). Earlier reads have used up the rate until
      * this cluster time. */

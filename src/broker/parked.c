@@ -3,6 +3,7 @@
 #include "broker/parked.h"
 
 #include "base/mem.h"
+#include "broker/admin_jobs.h"
 #include "broker/api.h"
 #include "broker/audit.h"
 #include "broker/internal.h"
@@ -19,6 +20,7 @@ struct parked {
     struct client *client;
     struct mail_list behind; /* The client's later requests. */
     struct actor actor;
+    struct admin_job job;     /* Zeroed for an API request. */
     uint64_t arrival_ms;      /* In cluster time. */
     uint64_t arrival_mono_ms; /* In monotonic time. */
 };
@@ -37,8 +39,9 @@ parked_of(struct list_node *node)
 }
 
 static void
-parked_free(struct parked *p)
+parked_free(struct broker *b, struct parked *p)
 {
+    admin_job_end(b, &p->job);
     if (p->client != NULL)
         p->client->parked = NULL;
     if (p->rpc != NULL)
@@ -72,7 +75,9 @@ set_arrival(const struct broker *b, struct parked *p)
     p->arrival_mono_ms = b->clock.mono_ms;
 }
 
-static bool
+/* Parks a request and returns 0, or returns an error code. The operator's requests are not
+ * limited here, because the number of admin connections bounds them. */
+static unsigned
 park(struct broker *b,
      const struct leader_queue *lq,
      struct client *c,
@@ -85,9 +90,16 @@ park(struct broker *b,
      * entry. */
     struct parked *p = parking->current_rpc == rpc ? parking->current : NULL;
     if (p == NULL) {
-        if (is_full(parking, lq->queue->number, c != NULL))
-            return false;
+        bool is_admin = rpc->kind == RPC_ADMIN;
+        struct tenant *t = is_admin ? admin_job_tenant(b, lq->queue) : NULL;
+        bool is_operator = is_admin && t == NULL;
+        unsigned code = admin_job_admit(b, t);
+        if (code != 0)
+            return code;
+        if (!is_operator && is_full(parking, lq->queue->number, c != NULL))
+            return FAILURE_BACKLOG_SEARCH;
         p = mem_calloc(1, sizeof *p);
+        admin_job_begin(b, &p->job, t);
         p->queue = lq->queue->number;
         p->client = c;
         p->actor = b->actor;
@@ -96,16 +108,16 @@ park(struct broker *b,
         if (!heap_is_linked(&parking->timer.node))
             timer_set(b, &parking->timer, b->clock.time_ms);
     } else if (b->clock.mono_ms - p->arrival_mono_ms >= max_ms) {
-        return false;
+        return FAILURE_BACKLOG_SEARCH;
     }
     assert(p->rpc == NULL);
     p->rpc = rpc;
     if (c != NULL)
         c->parked = p;
-    return true;
+    return 0;
 }
 
-bool
+unsigned
 park_admin(struct broker *b, struct client *c, struct request *r)
 {
     /* An operator's request has only a temporary client, which is in no list. */
@@ -119,7 +131,7 @@ park_api(struct broker *b,
          struct api_request *request,
          uint64_t max_ms)
 {
-    return park(b, lq, NULL, &request->rpc, max_ms);
+    return park(b, lq, NULL, &request->rpc, max_ms) == 0;
 }
 
 void
@@ -199,7 +211,7 @@ retry(struct broker *b, struct parked *p)
     b->parking.current = NULL;
     b->parking.current_rpc = NULL;
     if (rpc == NULL)
-        parked_free(p);
+        parked_free(b, p);
     return rpc != NULL;
 }
 
@@ -241,10 +253,10 @@ parked_retry(struct broker *b)
 }
 
 void
-parked_forget_client(struct client *c)
+parked_forget_client(struct broker *b, struct client *c)
 {
     if (c->parked != NULL)
-        parked_free(c->parked);
+        parked_free(b, c->parked);
 }
 
 void
@@ -254,7 +266,7 @@ parked_forget(struct broker *b, uint16_t origin, const uint64_t *conn)
         const struct rpc_msg *rpc = parked_of(node)->rpc;
         if (rpc->kind == RPC_API_REQUEST && rpc->origin == origin &&
             (conn == NULL || rpc->conn == *conn))
-            parked_free(parked_of(node));
+            parked_free(b, parked_of(node));
     }
 }
 
@@ -262,6 +274,6 @@ void
 parked_drop(struct broker *b)
 {
     LIST_FOREACH_SAFE (node, &b->parking.requests)
-        parked_free(parked_of(node));
+        parked_free(b, parked_of(node));
     timer_cancel(b, &b->parking.timer);
 }

@@ -39,12 +39,14 @@ struct parking {
 /* Initializes an empty set of parked requests. */
 void parked_init(struct parking *parking);
 
-/* Parks the admin request that is being handled for c, and takes ownership of it.
- * Returns false, and leaves the request with the caller, if it has waited for
- * PARKED_MAX_MS or if too many requests are parked. */
-bool park_admin(struct broker *b, struct client *c, struct request *r) MUST_USE;
+/* Parks the admin request that is being handled for c, takes ownership of it and returns 0.
+ * Otherwise leaves the request with the caller and returns an error code. That is
+ * FAILURE_QUOTA_ADMIN_JOBS, or FAILURE_BACKLOG_SEARCH if the request has waited for PARKED_MAX_MS
+ * or too many requests are parked. */
+unsigned park_admin(struct broker *b, struct client *c, struct request *r) MUST_USE;
 
-/* Works like park_admin() for an API request, which may wait for max_ms in total. */
+/* Works like park_admin() for an API request, which may wait for max_ms in total and is not an
+ * admin job. Returns true if the request was parked. */
 bool park_api(struct broker *b,
               const struct leader_queue *lq,
               struct api_request *request,
@@ -69,7 +71,7 @@ uint64_t parked_arrival_ms(const struct broker *b);
 void parked_retry(struct broker *b);
 
 /* Frees the client's parked request and those behind it, without replying. */
-void parked_forget_client(struct client *c);
+void parked_forget_client(struct broker *b, struct client *c);
 
 /* Frees the parked API requests that came through the gateway with this origin number,
  * without replying. If conn is not NULL, frees only those of that connection. */

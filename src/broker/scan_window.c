@@ -11,6 +11,7 @@
 #include "broker/scan_window.h"
 
 #include "base/mem.h"
+#include "broker/admin_jobs.h"
 #include "broker/backlog_reader.h"
 #include "broker/internal.h"
 
@@ -74,6 +75,8 @@ struct extent {
 struct scan_window {
     struct scan_selection selection;
     unsigned slot;
+    uint64_t
+        owner; /* The admin_job_owner() of the first requester. 0 is the operator. */
     struct timer timer;
     /* ST_AGAIN while the scan window is being filled, ST_OK once it is complete, or the
      * error for its requester. */
@@ -592,6 +595,26 @@ scan_window_step(struct broker *b, struct scan_window *w)
 
 /* --- Requests --- */
 
+/* Returns true if `owner` may take another slot of the class. A slot is busy until its scan window
+ * has been used. One tenant may occupy half of the slots, and all tenants together must leave one
+ * for the operator. take_slot() has a stricter rule for SCAN_FOR_HANDLES. */
+static bool
+may_take_slot(const struct broker *b, enum scan_class class, uint64_t owner)
+{
+    unsigned all = 0;
+    unsigned own = 0;
+    if (owner == 0 || class == SCAN_FOR_HANDLES)
+        return true;
+    for (unsigned slot = 0; slot < SLOTS[class]; slot++) {
+        const struct scan_window *w = b->scans.windows[class][slot];
+        if (w == NULL || w->is_used || w->owner == 0)
+            continue;
+        all++;
+        own += w->owner == owner;
+    }
+    return own < SLOTS[class] / 2 && all < SLOTS[class] - 1;
+}
+
 /* Returns a slot for a new scan window, after freeing the least recently used scan
  * window if necessary. Returns WINDOW_SLOTS if the request must wait. A queue gets only
  * one slot of SCAN_FOR_HANDLES, so that its clients cannot delay those of all other
@@ -663,10 +686,14 @@ scan_window_request(struct broker *b,
             return ST_AGAIN;
         if (b->state->backlog_segments == 0 || next_segment(b->state, s, NULL) == NULL)
             return ST_OK;
-        unsigned slot = take_slot(b, s);
+        uint64_t owner =
+            admin_job_owner(admin_job_tenant(b, state_queue(b->state, s->queue)));
+        unsigned slot =
+            may_take_slot(b, s->class, owner) ? take_slot(b, s) : WINDOW_SLOTS;
         if (slot == WINDOW_SLOTS)
             return ST_AGAIN;
         w = window_new(b, s, slot);
+        w->owner = owner;
         w->requested_ms = b->clock.mono_ms;
         scan_window_step(b, w);
     }

@@ -8,6 +8,7 @@
 #include "broker/task.h"
 
 #include "base/mem.h"
+#include "broker/admin_jobs.h"
 #include "broker/audit.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
@@ -44,6 +45,7 @@ struct task_runner {
      * deleted. */
     bool has_strays;
     struct backfill backfill;
+    struct admin_job job;
 };
 
 /* The parameters and progress of one step. */
@@ -81,6 +83,8 @@ share_ms(const struct queue_task *task, uint64_t messages)
     return task->rate == 0 ? 0 : (1000 * messages + task->rate - 1) / task->rate;
 }
 
+/* Creates the runner and charges it to the current actor. After a failover, that is the cluster,
+ * so the task is then charged to the queue's tenant. */
 static void
 task_runner_new(struct broker *b,
                 struct leader_queue *lq,
@@ -93,6 +97,7 @@ task_runner_new(struct broker *b,
     task_runner->timer.owner = task_runner;
     task_runner->lq = lq;
     task_runner->kind = task->kind;
+    admin_job_begin(b, &task_runner->job, admin_job_tenant(b, lq->queue));
     task_runner->backfill = (struct backfill){
         .lq = lq, .timer = &task_runner->timer, .progress_ms = b->clock.time_ms};
     task_runner->progress_ms = b->clock.time_ms;
@@ -107,6 +112,7 @@ task_runner_free(struct broker *b, struct task_runner *task_runner)
         return;
     timer_cancel(b, &task_runner->timer);
     backfill_fini(b, &task_runner->backfill);
+    admin_job_end(b, &task_runner->job);
     task_runner->lq->task_runners[task_runner->kind] = NULL;
     mem_free(task_runner);
 }
@@ -594,6 +600,9 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         return FAILURE_TASK_RUNNING;
     if (b->is_full)
         return FAILURE_NO_DISK_SPACE;
+    code = admin_job_admit(b, admin_job_tenant(b, q));
+    if (code != 0)
+        return code;
     struct subscription_fields fields;
     const struct queue *sub =
         q->subscription != NULL ? q : subscription_of_dlq(b->state, q);

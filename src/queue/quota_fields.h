@@ -35,7 +35,7 @@
     X(QUOTA_STORED_BYTES, "max-stored-bytes", true, false, "bytes that the key has published and that are still stored") \
     X(QUOTA_PUBLISH_RATE, "max-publish-rate", false, true, "published messages per second") \
     X(QUOTA_PUBLISH_BYTES_RATE, "max-publish-bytes-rate", true, true, "published bytes per second") \
-    X(QUOTA_ADMIN_JOBS, "max-admin-jobs", false, false, "expensive admin commands that are queued or running")
+    X(QUOTA_ADMIN_JOBS, "max-admin-jobs", false, false, "running tasks, purges, searches and archive scans")
 
 enum quota_id {
 #define X(constant, name, is_bytes, is_rate, help) constant,

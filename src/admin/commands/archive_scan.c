@@ -10,16 +10,17 @@
 
 #include <stdio.h>
 
-/* The maximum number of scans that read files at the same time, which is half of the
- * libuv thread pool. One further scan is allowed if it comes from the control
- * socket. */
-#define READING_TASKS 2
-#define PROGRESS_MS   500
+/* The threads of the libuv pool that may read archives for tenants, and for the operator. The
+ * pool has four threads, so one remains for backups and name resolution. */
+#define TENANT_READS   2
+#define OPERATOR_READS 1
+#define PROGRESS_MS    500
 
 enum task_stage {
     TASK_LISTING,
     TASK_COMMITTING,
     TASK_WRITING,
+    TASK_QUEUED, /* The scan waits for its turn to read the next segment. */
     TASK_READING,
 };
 
@@ -30,6 +31,7 @@ struct archive_scan {
     struct archive_scope scope;
     struct archive_scan_callbacks callbacks;
     enum task_stage stage;
+    uint64_t owner; /* The admin_job_owner() of the caller. 0 is the operator. */
     uint64_t lead_count;
     /* In TASK_COMMITTING, the batch whose commit the scan waits for. In TASK_WRITING,
      * the number of the storage_poll() whose completion it waits for. */
@@ -39,21 +41,36 @@ struct archive_scan {
     uint64_t done_bytes;
     uint64_t total_bytes;
     uint64_t reported_ms;
-    bool is_abandoned;
     uv_work_t work;
     struct bytes buffer;
     enum segment_finding finding;
 };
+
+static void
+unlink_scan(struct archive_scan *t)
+{
+    struct archive_scan **at = &t->node->archive_tasks;
+    while (*at != t)
+        at = &(*at)->next;
+    *at = t->next;
+}
+
+static void
+append_scan(struct archive_scan *t)
+{
+    struct archive_scan **at = &t->node->archive_tasks;
+    while (*at != NULL)
+        at = &(*at)->next;
+    t->next = NULL;
+    *at = t;
+}
 
 /* Frees the scan and returns its command, which the caller must complete. */
 static struct command *
 end(struct archive_scan *t)
 {
     struct command *command = t->command;
-    struct archive_scan **at = &t->node->archive_tasks;
-    while (*at != t)
-        at = &(*at)->next;
-    *at = t->next;
+    unlink_scan(t);
     if (t->callbacks.free_cb != NULL)
         t->callbacks.free_cb(t->callbacks.ctx);
     store_listing_fini(&t->listing);
@@ -102,6 +119,7 @@ worked_cb(uv_work_t *work, int cancelled)
     struct archive_scan *t = work->data;
     const struct listed_segment *s = &t->listing.segments[t->at++];
     (void)cancelled; /* The work is never cancelled. */
+    bytes_fini(&t->buffer);
     if (t->command == NULL) {
         (void)end(t);
         return;
@@ -111,10 +129,13 @@ worked_cb(uv_work_t *work, int cancelled)
     else if (t->finding != FOUND_INTACT)
         storage_mark_suspect(t->node->replica, STORE_ARCHIVE, s->name);
     t->done_bytes += s->size_bytes;
+    /* Move to the end of the list, so that the scans take turns. */
+    unlink_scan(t);
+    append_scan(t);
     bool is_last =
         t->at == t->listing.segment_count || s[1].name.queue != s->name.queue;
     if (t->callbacks.found_cb(t->callbacks.ctx, s, t->finding, is_last) &&
-        !t->is_abandoned)
+        !command_is_abandoned(t->command))
         read_next(t);
     else
         reply(t);
@@ -123,10 +144,32 @@ worked_cb(uv_work_t *work, int cancelled)
 static void
 read_next(struct archive_scan *t)
 {
-    if (t->callbacks.read_cb == NULL || t->at == t->listing.segment_count) {
+    if (t->callbacks.read_cb == NULL || t->at == t->listing.segment_count)
         reply(t);
-        return;
+    else
+        t->stage = TASK_QUEUED;
+}
+
+/* Returns true if a pool thread is available for t. A tenant gets only one thread, however many
+ * scans it has. */
+static bool
+may_read(const struct archive_scan *t)
+{
+    unsigned reading = 0;
+    for (const struct archive_scan *other = t->node->archive_tasks; other != NULL;
+         other = other->next) {
+        if (other->stage != TASK_READING || (other->owner == 0) != (t->owner == 0))
+            continue;
+        if (t->owner != 0 && other->owner == t->owner)
+            return false;
+        reading++;
     }
+    return reading < (t->owner == 0 ? OPERATOR_READS : TENANT_READS);
+}
+
+static void
+begin_read(struct archive_scan *t)
+{
     t->stage = TASK_READING;
     t->work.data = t;
     bytes_reserve(&t->buffer, t->listing.segments[t->at].size_bytes);
@@ -143,8 +186,7 @@ report_progress(struct archive_scan *t, uint64_t now_ms)
     (void)snprintf(json, sizeof json, "{\"bytes\":%llu,\"total_bytes\":%llu}",
                    (unsigned long long)t->done_bytes,
                    (unsigned long long)t->total_bytes);
-    t->is_abandoned =
-        !t->command->progress_cb(t->command->done_ctx, slice_from_text(json));
+    (void)t->command->progress_cb(t->command->done_ctx, slice_from_text(json));
 }
 
 /* --- stages before reading --- */
@@ -202,7 +244,7 @@ advance(struct archive_scan *t, uint64_t now_ms)
         list(t);
     if (t->stage == TASK_COMMITTING)
         await_commit(t);
-    if (t->stage == TASK_READING)
+    if (t->stage >= TASK_QUEUED)
         report_progress(t, now_ms);
     else if (t->stage == TASK_WRITING &&
              storage_has_polled(r, STORE_ARCHIVE, t->awaited))
@@ -221,24 +263,19 @@ archive_scan_begin(struct command *command,
                    const struct archive_scope *scope,
                    const struct archive_scan_callbacks *callbacks)
 {
-    struct node *n = command->node;
+    if (!command_begin_job(command)) {
+        if (callbacks->free_cb != NULL)
+            callbacks->free_cb(callbacks->ctx);
+        return;
+    }
     struct archive_scan *t = mem_alloc(sizeof *t);
-    unsigned reading = 0;
-    *t = (struct archive_scan){.next = n->archive_tasks,
-                               .node = n,
+    *t = (struct archive_scan){.node = command->node,
                                .command = command,
                                .scope = *scope,
-                               .callbacks = *callbacks};
-    n->archive_tasks = t;
-    for (const struct archive_scan *other = t; other != NULL; other = other->next)
-        reading += other->callbacks.read_cb != NULL;
-    if (reading > READING_TASKS + (command->caller == NULL))
-        command_fail(end(t), EXIT_REFUSED,
-                     "%u commands are already reading this node's archives: try again "
-                     "later or on another node",
-                     reading - 1);
-    else
-        advance(t, node_now_ms());
+                               .callbacks = *callbacks,
+                               .owner = command->charge.owner};
+    append_scan(t);
+    advance(t, node_now_ms());
 }
 
 void
@@ -248,6 +285,9 @@ archive_scans_tick(struct node *n, uint64_t now_ms)
         next = t->next;
         advance(t, now_ms);
     }
+    for (struct archive_scan *t = n->archive_tasks; t != NULL; t = t->next)
+        if (t->stage == TASK_QUEUED && may_read(t))
+            begin_read(t);
 }
 
 void

@@ -6,7 +6,8 @@
  *   READING     Read one segment at a time on the libuv thread pool.
  *
  * A scan therefore blocks neither the core thread nor the archive store, and keeps only
- * one segment in memory. It ends early if its client disconnects. All functions run on
+ * one segment in memory. Scans take turns after each segment, and one thread is reserved for
+ * the operator. A scan ends early if its client disconnects. All functions run on
  * the core thread. */
 #ifndef HF_ADMIN_COMMANDS_ARCHIVE_SCAN_H
 #define HF_ADMIN_COMMANDS_ARCHIVE_SCAN_H
@@ -49,7 +50,7 @@ struct archive_scan_callbacks {
 };
 
 /* Starts a scan. Takes ownership of the command, and copies scope and callbacks. The
- * command fails if too many scans are reading, if its deadline passes before reading
+ * command fails if its caller has too many admin jobs, if its deadline passes before reading
  * starts, or if the node stops. */
 void archive_scan_begin(struct command *command,
                         const struct archive_scope *scope,

@@ -197,7 +197,7 @@ command_bulk(struct command *command, bool is_redrive, uint8_t states)
 {
     const struct queue *q = command_find_queue(command);
     struct bulk_job *job = q == NULL ? NULL : job_new(command, q, states);
-    if (job == NULL)
+    if (job == NULL || !command_begin_job(command))
         return;
     job->bulk.is_redrive = is_redrive;
     step(command);
@@ -229,5 +229,7 @@ command_bulk_task(struct command *command, enum task_kind kind)
         .max = (uint32_t)o->count,
         .text = job->bulk.text,
     };
+    /* If the command has waited for the disk, the task now replaces it as the job. */
+    admin_job_end(b, &command->charge);
     command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
 }

@@ -392,7 +392,7 @@ handle_msg_search(struct command *command)
     search.filter = &filter;
     search.text = &command->text;
     search.queue = find_readable(command, command->options.queue);
-    if (search.queue == NULL)
+    if (search.queue == NULL || !command_begin_job(command))
         return;
     struct report r = begin(command);
     enum status status =

@@ -28,6 +28,8 @@ redrive_one_as_task(struct command *command, const struct queue *q, struct messa
                                    .credential = command->grant.credential,
                                    .max = 1,
                                    .only = m};
+    /* If the command has waited for the disk, the task now replaces it as the job. */
+    admin_job_end(b, &command->charge);
     if (m->state != MESSAGE_WAITING)
         command_fail(command, EXIT_REFUSED,
                      "the message is not waiting in %s: check its state with 'msg "
@@ -223,7 +225,8 @@ groups_step(struct command *command)
         command_fail_status(command, ST_NOTFOUND, "the queue no longer exists");
         return;
     }
-    if (node_now_ms() >= job->until_ms || job->reasons.scanned >= GROUPS_SCANNED_MAX) {
+    if (node_now_ms() >= job->until_ms || job->reasons.scanned >= GROUPS_SCANNED_MAX ||
+        command_is_abandoned(command)) {
         reply_groups(command, q, false);
         return;
     }
@@ -249,7 +252,7 @@ void
 handle_dlq_groups(struct command *command)
 {
     const struct queue *q = command_find_queue(command);
-    if (q == NULL)
+    if (q == NULL || !command_begin_job(command))
         return;
     struct groups_job *job = mem_calloc(1, sizeof *job);
     command->job = job; /* The command frees the job. */

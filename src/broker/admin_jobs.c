@@ -1,0 +1,79 @@
+/* Maintains the number of admin jobs of each tenant and of the node. */
+#include "broker/admin_jobs.h"
+
+#include "base/map.h"
+#include "base/minmax.h"
+#include "broker/internal.h"
+#include "broker/quota.h"
+
+#include <assert.h>
+#include <string.h>
+
+struct tenant *
+admin_job_tenant(const struct broker *b, const struct queue *q)
+{
+    struct tenant *t = NULL;
+    if (b->actor.kind == ACTOR_USER)
+        return NULL;
+    if (b->actor.kind == ACTOR_KEY)
+        t = tenant_find(b->state, slice_of(b->actor.name, b->actor.name_size));
+    if (t == NULL)
+        return q != NULL ? q->tenant : NULL;
+    return t->quotas.is_exempt &&
+                   quota_limit(&t->quotas, QUOTA_ADMIN_JOBS) == QUOTA_UNLIMITED
+               ? NULL
+               : t;
+}
+
+uint64_t
+admin_job_owner(const struct tenant *t)
+{
+    if (t == NULL)
+        return 0;
+    return t->id[0] == '\0' ? t->queue
+                            : map_hash(t->id, strlen(t->id)) | UINT64_C(1) << 63;
+}
+
+unsigned
+admin_job_admit(const struct broker *b, struct tenant *t)
+{
+    return quota_admit(t, QUOTA_ADMIN_JOBS, 1,
+                       excess_u64(ADMIN_JOBS_SHARED, b->admin_jobs));
+}
+
+void
+admin_job_begin(struct broker *b, struct admin_job *job, struct tenant *t)
+{
+    assert(job->owner == 0);
+    if (t == NULL)
+        return;
+    job->owner = admin_job_owner(t);
+    job->queue = t->queue;
+    memcpy(job->id, t->id, sizeof job->id);
+    t->usage[QUOTA_ADMIN_JOBS]++;
+    b->admin_jobs++;
+}
+
+/* Returns the job's tenant, or NULL if it no longer exists. */
+static struct tenant *
+find_tenant(const struct state *s, const struct admin_job *job)
+{
+    if (job->id[0] != '\0')
+        return tenant_find(s, slice_from_text(job->id));
+    const struct queue *q = state_queue(s, job->queue);
+    return q != NULL ? q->tenant : NULL;
+}
+
+void
+admin_job_end(struct broker *b, struct admin_job *job)
+{
+    if (job->owner == 0)
+        return;
+    struct tenant *t = find_tenant(b->state, job);
+    /* The usage can be 0 if the tenant was freed and created again during the job. */
+    if (t != NULL && t->usage[QUOTA_ADMIN_JOBS] > 0)
+        t->usage[QUOTA_ADMIN_JOBS]--;
+    assert(b->admin_jobs > 0);
+    b->admin_jobs--;
+    *job = (struct admin_job){0};
+}
