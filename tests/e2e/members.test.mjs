@@ -5,6 +5,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { Api } from "./api.mjs";
 import { Cluster, program, sleep, until } from "./lib.mjs";
 
 let cluster;
@@ -203,6 +204,9 @@ test("a leader or follower can be removed through its own socket, and then repor
     }
     const last = [1, 2, 3].find((id) => id !== leader && id !== other);
     assert.deepEqual(c.ctl(last, "cluster", "members").members.map((m) => m.id), [last]);
+    const { events } = await new Api(c, last).ok("admin/events", { request: { cmd: "audit" } });
+    const removed = events.filter((e) => e.action === "cluster.remove" && e.details.role === "none").map((e) => e.details.node);
+    assert.deepEqual([...removed, last].sort(), [1, 2, 3]);
   } finally {
     c.down();
   }

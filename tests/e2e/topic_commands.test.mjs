@@ -150,7 +150,7 @@ test("L4 a subscription's administrator cannot override the topic's owner or see
 
 test("holdfastctl prints the same output over wss and over the control socket", async () => {
   const remote = (line) => t.remote("news", line);
-  for (const line of ["subscription list", "subscription show app", "topic set news archive-days=30 --json", "topic set news archive-days=0", "subscription set cms --kinds , --json"])
+  for (const line of ["subscription list", "subscription show app", "topic set news dedup-window-secs=300 --json", "topic set news archive-days=0", "subscription set cms --kinds , --json"])
     assert.deepEqual(await remote(line), await t.ctl(line));
   assert.equal((await remote("topic delete news --yes")).code, 8);
 });

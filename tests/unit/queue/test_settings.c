@@ -16,6 +16,7 @@ START_TEST(every_setting_is_found_by_its_name_and_has_a_range_and_help)
         ck_assert(info->standard == 0 ||
                   (info->standard >= info->min && info->standard <= info->max));
         ck_assert(info->is_writable == (id < SETTING_MAX_TASKS));
+        ck_assert(!info->is_writable || info->guard == GUARD_MANAGE);
     }
     ck_assert_int_eq((int)setting_find(slice_from_text("max-ws-msg-le")),
                      SETTING_COUNT);
