@@ -3,6 +3,7 @@
  * another node. */
 #include "admin/dispatch.h"
 
+#include "admin/args.h"
 #include "admin/authz.h"
 #include "admin/command.h"
 #include "admin/registry.h"
@@ -239,7 +240,7 @@ command_begin_job(struct command *command)
         admin_job_tenant(b, state_queue_by_name(s, slice_from_text(own)));
     unsigned code = admin_job_admit(b, t);
     if (code != 0) {
-        command_refuse(command, code, "%s", failure_text(code));
+        command_fail_code(command, code);
         return false;
     }
     admin_job_begin(b, &command->charge, t);

@@ -86,6 +86,24 @@ test("the concurrent archive scans of a key and the operator all complete", asyn
   assert.deepEqual(pages.map((page) => page.messages.length), Array(9).fill(1));
 });
 
+test("max-admin-jobs applies to searches, purges, tasks and archive scans", async () => {
+  const worker = await api.withKey("worker", "a-*:manage");
+  const queue = "a-queue";
+  const requests = [
+    ["msg/search", { queue }], ["dlq/groups", { queue }], ["dlq/purge", { queue }], ["dlq/redrive", { queue, count: 1 }],
+    ["archive/find", { name: "a-topic" }],
+  ];
+  for (const [limit, expected] of [[1, 200], [0, 429]]) {
+    cluster.ctl(leader, "key", "set", "worker", `max-admin-jobs=${limit}`);
+    for (const request of requests) {
+      const { status, json } = await worker.ask(...request);
+      assert.equal(status, expected, request[0]);
+      if (status === 429) assert.match(json.error, /max-admin-jobs/);
+    }
+  }
+  await worker.ok("queue/show", { name: queue });
+});
+
 test("a download from any node is in the audit log before its first byte", async () => {
   const taker = await api.withKey("taker", "*:admin");
   const newest = async () => (await api.ok("admin/events", { request: { cmd: "audit", count: 1000 } })).events.at(-1);
