@@ -110,7 +110,7 @@ test("an access key logs in as an administrator with its own permissions, until 
   const reader = await key("reader", "app:inspect");
   const code = async (...args) => (await t.client(...args)).loginReply.code;
   assert.deepEqual([await code("cms", "admin", reader), await code("app", "publisher", reader), await code("app", "admin", { ...reader, password: reader.password.slice(0, -1) })],
-    [DENIED, 107, 107]);
+    [DENIED, DENIED, 107]);
   assert.equal(await code("app.dlq", "admin", reader), undefined);
   const c = await t.client("app", "admin", reader);
   await expect(c, [

@@ -30,6 +30,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_replay.c \
 	tests/unit/broker/test_dispatch.c \
 	tests/unit/broker/test_retry.c \
+	tests/unit/broker/test_admin_jobs.c \
 	tests/unit/broker/test_scan.c \
 	tests/unit/broker/test_admission.c \
 	tests/unit/broker/test_stats.c \

@@ -2,8 +2,6 @@
  *
  * Most tests page messages out themselves, so that they control the layout of the
  * segments. */
-#include "broker/admin_jobs.h"
-#include "broker/audit.h"
 #include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 
@@ -410,83 +408,6 @@ START_TEST(later_requests_of_a_connection_wait_behind_a_search)
     ck_assert_uint_eq(world_queue(&w)->counts.paged, 2); /* Reads page nothing in. */
     for (int i = 0; i < 4; i++)
         rpc_free(&requests[i]->rpc);
-}
-END_TEST
-
-/* The automatic quota applies in iteration 0. Without a quota, the limit of the queue applies. */
-START_TEST(the_number_of_waiting_admin_clients_is_limited)
-{
-    enum { CLIENTS = PARKED_PER_QUEUE + 5, FIRST_CONN = 100 };
-    const unsigned max = _i == 0 ? ADMIN_JOBS_SHARED * 9 / 10 : PARKED_PER_QUEUE;
-    const unsigned code = _i == 0 ? FAILURE_QUOTA_ADMIN_JOBS : FAILURE_BACKLOG_SEARCH;
-    struct tenant *t = world_queue(&w)->tenant;
-    quota_set(&t->quotas, QUOTA_ADMIN_JOBS, _i == 0 ? QUOTA_AUTO : QUOTA_UNLIMITED);
-    unsigned rejected = 0;
-    publish_many(3, 10);
-    page_out(world_queue(&w), 10, NULL);
-    log_in_admins(FIRST_CONN, CLIENTS);
-    for (unsigned i = 0; i < CLIENTS; i++) {
-        struct request *r = admin_request(ADMIN_GETMSG, &ids[1]);
-        r->rpc.conn = FIRST_CONN + i;
-        world_send(&w, r);
-    }
-    for (unsigned i = 0; i < CLIENTS; i++) {
-        struct request *r = CONTAINER_OF(await_rpc(), struct request, rpc);
-        ck_assert(r->reply.code == 0 || r->reply.code == code);
-        rejected += r->reply.code != 0;
-        rpc_free(&r->rpc);
-    }
-    ck_assert_uint_eq(rejected, CLIENTS - max);
-    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 0);
-    ck_assert_uint_eq(w.b->admin_jobs, 0);
-}
-END_TEST
-
-static void
-act_as_operator(void)
-{
-    broker_set_actor(w.b, &(struct actor){.kind = ACTOR_USER});
-}
-
-START_TEST(a_tenants_searches_leave_scan_windows_for_the_operator)
-{
-    enum { CLIENTS = 2 * WINDOW_SLOTS, FIRST_CONN = 100 };
-    struct message *m;
-    publish_many(CLIENTS + 1, 10);
-    page_out(world_queue(&w), CLIENTS + 1, NULL);
-    log_in_admins(FIRST_CONN, CLIENTS);
-    for (unsigned i = 0; i < CLIENTS; i++) {
-        struct request *r = admin_request(ADMIN_GETMSG, &ids[i]);
-        r->rpc.conn = FIRST_CONN + i;
-        world_send(&w, r);
-    }
-    ck_assert_uint_eq(w.b->scans.window_count, WINDOW_SLOTS / 2);
-    act_as_operator();
-    ck_assert_int_eq(scan_find(w.b, world_queue(&w), &ids[CLIENTS], FIND_LIVE, &m),
-                     ST_AGAIN);
-    ck_assert_uint_eq(w.b->scans.window_count, WINDOW_SLOTS / 2 + 1);
-    for (unsigned i = 0; i < CLIENTS; i++) {
-        struct request *r = CONTAINER_OF(await_rpc(), struct request, rpc);
-        ck_assert_uint_eq(r->reply.code, 0);
-        rpc_free(&r->rpc);
-    }
-}
-END_TEST
-
-START_TEST(a_running_task_is_an_admin_job)
-{
-    const struct task_spec redrive = {.kind = TASK_REDRIVE, .rate = 1};
-    const struct task_spec move = {.kind = TASK_MOVE, .rate = 1};
-    struct tenant *t = world_queue(&w)->tenant;
-    quota_set(&t->quotas, QUOTA_ADMIN_JOBS, 1);
-    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &redrive), 0);
-    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &move),
-                      FAILURE_QUOTA_ADMIN_JOBS);
-    act_as_operator();
-    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &move), 0);
-    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 1);
-    advance(1100);
-    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 0);
 }
 END_TEST
 
@@ -1050,9 +971,6 @@ suite_scan(void)
     tc = tcase_create("scan");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, later_requests_of_a_connection_wait_behind_a_search);
-    tcase_add_loop_test(tc, the_number_of_waiting_admin_clients_is_limited, 0, 2);
-    tcase_add_test(tc, a_tenants_searches_leave_scan_windows_for_the_operator);
-    tcase_add_test(tc, a_running_task_is_an_admin_job);
     tcase_add_loop_test(tc, a_disconnect_or_a_failover_frees_a_parked_request, 0, 2);
     tcase_add_test(tc,
                    an_operator_request_is_rejected_if_its_queue_is_deleted_meanwhile);
