@@ -9,6 +9,15 @@
 #include <assert.h>
 #include <string.h>
 
+/* Returns NULL if t is the operator's access key, and t otherwise. */
+static struct tenant *
+unless_operator(struct tenant *t)
+{
+    bool is_operator = t != NULL && t->quotas.is_exempt &&
+                       quota_limit(&t->quotas, QUOTA_ADMIN_JOBS) == QUOTA_UNLIMITED;
+    return is_operator ? NULL : t;
+}
+
 struct tenant *
 admin_job_tenant(const struct broker *b, const struct queue *q)
 {
@@ -17,12 +26,20 @@ admin_job_tenant(const struct broker *b, const struct queue *q)
         return NULL;
     if (b->actor.kind == ACTOR_KEY)
         t = tenant_find(b->state, slice_of(b->actor.name, b->actor.name_size));
-    if (t == NULL)
-        return q != NULL ? q->tenant : NULL;
-    return t->quotas.is_exempt &&
-                   quota_limit(&t->quotas, QUOTA_ADMIN_JOBS) == QUOTA_UNLIMITED
-               ? NULL
-               : t;
+    if (t != NULL)
+        return unless_operator(t);
+    return q != NULL ? q->tenant : NULL;
+}
+
+struct tenant *
+admin_job_task_tenant(const struct broker *b,
+                      const struct queue *q,
+                      struct credential credential)
+{
+    if (credential_pack(credential) == 0)
+        return NULL;
+    struct tenant *t = tenant_of_key(b->state, credential.key, q);
+    return credential.key != KEY_NONE ? unless_operator(t) : t;
 }
 
 uint64_t

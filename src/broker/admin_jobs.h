@@ -30,6 +30,11 @@ struct admin_job {
  * explicit max-admin-jobs. */
 struct tenant *admin_job_tenant(const struct broker *b, const struct queue *q);
 
+/* Works like admin_job_tenant() for a task of q that was started with this credential. */
+struct tenant *admin_job_task_tenant(const struct broker *b,
+                                     const struct queue *q,
+                                     struct credential credential);
+
 /* Returns a number that identifies t for the fair scheduling of jobs, or 0 if t is NULL. */
 uint64_t admin_job_owner(const struct tenant *t);
 

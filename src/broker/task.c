@@ -83,8 +83,6 @@ share_ms(const struct queue_task *task, uint64_t messages)
     return task->rate == 0 ? 0 : (1000 * messages + task->rate - 1) / task->rate;
 }
 
-/* Creates the runner and charges it to the current actor. After a failover, that is the cluster,
- * so the task is then charged to the queue's tenant. */
 static void
 task_runner_new(struct broker *b,
                 struct leader_queue *lq,
@@ -97,7 +95,8 @@ task_runner_new(struct broker *b,
     task_runner->timer.owner = task_runner;
     task_runner->lq = lq;
     task_runner->kind = task->kind;
-    admin_job_begin(b, &task_runner->job, admin_job_tenant(b, lq->queue));
+    admin_job_begin(b, &task_runner->job,
+                    admin_job_task_tenant(b, lq->queue, task->credential));
     task_runner->backfill = (struct backfill){
         .lq = lq, .timer = &task_runner->timer, .progress_ms = b->clock.time_ms};
     task_runner->progress_ms = b->clock.time_ms;
@@ -600,7 +599,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         return FAILURE_TASK_RUNNING;
     if (b->is_full)
         return FAILURE_NO_DISK_SPACE;
-    code = admin_job_admit(b, admin_job_tenant(b, q));
+    code = admin_job_admit(b, admin_job_task_tenant(b, q, spec->credential));
     if (code != 0)
         return code;
     struct subscription_fields fields;

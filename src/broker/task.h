@@ -46,7 +46,7 @@ struct task_spec {
 
 /* Starts a task, which becomes the queue's newest task. The errors are:
  * - FAILURE_NO_TARGET, FAILURE_TASK_RUNNING or FAILURE_NO_DISK_SPACE.
- * - FAILURE_QUOTA_ADMIN_JOBS if the tenant of the current actor has too many jobs.
+ * - FAILURE_QUOTA_ADMIN_JOBS if the tenant of the task's credential has too many jobs.
  * - FAILURE_PAUSED or FAILURE_DAY_LIMIT for a subscription or its NAME.dlq.
  * - FAILURE_NO_SUBSCRIPTION for a replay on an ordinary queue.
  * - FAILURE_RANGE for a replay whose range is empty or starts before the topic's

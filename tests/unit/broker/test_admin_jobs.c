@@ -110,19 +110,13 @@ START_TEST(the_number_of_waiting_admin_clients_is_limited)
 }
 END_TEST
 
-static void
-act_as_operator(void)
-{
-    broker_set_actor(w.b, &(struct actor){.kind = ACTOR_USER});
-}
-
 START_TEST(a_tenants_searches_leave_scan_windows_for_the_operator)
 {
     enum { CLIENTS = 2 * WINDOW_SLOTS };
     struct message *m;
     search(CLIENTS);
     ck_assert_uint_eq(w.b->scans.window_count, WINDOW_SLOTS / 2);
-    act_as_operator();
+    broker_set_actor(w.b, &(struct actor){.kind = ACTOR_USER});
     ck_assert_int_eq(scan_find(w.b, world_queue(&w), &ids[CLIENTS], FIND_LIVE, &m),
                      ST_AGAIN);
     ck_assert_uint_eq(w.b->scans.window_count, WINDOW_SLOTS / 2 + 1);
@@ -136,15 +130,20 @@ END_TEST
 
 START_TEST(a_running_task_is_an_admin_job)
 {
-    const struct task_spec redrive = {.kind = TASK_REDRIVE, .rate = 1};
-    const struct task_spec move = {.kind = TASK_MOVE, .rate = 1};
+    const struct credential password = {KEY_NONE, 1};
+    const struct task_spec redrive = {
+        .kind = TASK_REDRIVE, .credential = password, .rate = 1};
+    struct task_spec move = {.kind = TASK_MOVE, .credential = password, .rate = 1};
     struct tenant *t = world_queue(&w)->tenant;
     quota_set(&t->quotas, QUOTA_ADMIN_JOBS, 1);
     ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &redrive), 0);
     ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &move),
                       FAILURE_QUOTA_ADMIN_JOBS);
-    act_as_operator();
+    move.credential = (struct credential){0}; /* The operator. */
     ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &move), 0);
+    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 1);
+    world_commit(&w);
+    world_fail_over(&w);
     ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 1);
     advance_ms(1100);
     ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 0);
