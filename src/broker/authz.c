@@ -163,7 +163,7 @@ static bool
 may_move_to(const struct access_key *key, struct slice target)
 {
     return target.size == 0 ||
-           (access_permissions(key, target) & (ACCESS_PUBLISH | ACCESS_MANAGE)) != 0;
+           (access_permissions(key, target) & ACCESS_PUBLISH) != 0;
 }
 
 bool
