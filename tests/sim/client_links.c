@@ -64,6 +64,7 @@ settle(struct sim *s, struct sim_client *c, uint64_t number, enum outcome outcom
         m->may_be_gone || outcome == OUTCOME_ACK || outcome == OUTCOME_REJECT;
     if (m->consumer == c->conn->number)
         m->consumer = 0;
+    m->settled_by = c->conn->number;
     client_send(s, c, r);
 }
 

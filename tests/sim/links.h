@@ -34,6 +34,8 @@ struct linked {
     uint64_t consumer_epoch; /* The leader epoch of that delivery. */
     /* True if the consumer's node has passed the delivery to the client. */
     bool has_passed;
+    bool has_timed_out;   /* True if ack-timeout-secs has ended a delivery. */
+    uint64_t settled_by;  /* The connection that sent the last settlement, or 0. */
     uint64_t counts_seen; /* One bit for each delivery count that a client has seen. */
     bool is_confirmed;
     /* True if the message may be missing, because a client tried to remove it or it has
