@@ -131,10 +131,7 @@ failover_closed_by_leader(struct sim *s, const struct sim_conn *c)
     bool has_session =
         client->kind == CLIENT_SUBSCRIBER || (is_link && !client->link.is_producer);
     bool is_attached = c->attached_epoch == c->epoch;
-    if (!is_link && s->rotated_us[c->role] != 0 &&
-        s->rotated_us[c->role] + FAILOVER_WAIT_US >= c->opened_us)
-        /* The credentials changed recently, and the client may have used the old
-         * ones. */
+    if (!is_link && s->revoked_us[c->role] >= c->opened_us)
         return;
     if (client->producer.is_used && client->producer.has_abandoned_login)
         return;

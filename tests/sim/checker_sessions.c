@@ -251,7 +251,8 @@ checker_not_resumed(struct checker *k,
     if (s->options.mode != MODE_KILLS || !session->has_received ||
         session->doubts >= 2 ||
         (session->doubts == 1 && session->doubt_epoch == conn->epoch) || is_open ||
-        old->is_timed_out || has_expired(s, old))
+        old->is_timed_out || has_expired(s, old) ||
+        s->revoked_us[ROLE_SUBSCRIBER] >= old->opened_us)
         return;
     sim_violation(
         s,

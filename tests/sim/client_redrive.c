@@ -51,8 +51,8 @@ redrive(struct sim *s, struct sim_node *n, const struct known *m, uint64_t *ret_
     return result.count == 1 ? ST_OK : ST_NOTFOUND;
 }
 
-/* Rotates queue credentials and keeps the old ones valid for a short time. Clients
- * should not notice, but all nodes must reach the same state. */
+/* Rotates queue credentials. Clients should not notice if the old ones stay valid for a short
+ * time. Otherwise the clients of that role are closed. All nodes must reach the same state. */
 static void
 rotate(struct sim_node *n, const struct known *m)
 {
@@ -62,9 +62,15 @@ rotate(struct sim_node *n, const struct known *m)
                                    .keep_until_ms = broker_cluster_time_ms(b) + 500};
     uint64_t batch = 0;
     put_u64(set.login.salt, m->key);
-    if (m->key % 2 == 0 &&
-        broker_set_login(b, slice_from_text("demo"), &set, &batch) == ST_OK)
-        n->sim->rotated_us[set.role] = n->sim->now_us;
+    uint32_t closed;
+    if (m->key % 8 == 0) {
+        set.keep_until_ms = 0;
+        if (broker_revoke_login(b, slice_from_text("demo"), &set, &batch, &closed) ==
+            ST_OK)
+            n->sim->revoked_us[set.role] = n->sim->now_us;
+    } else if (m->key % 2 == 0) {
+        (void)!broker_set_login(b, slice_from_text("demo"), &set, &batch);
+    }
 }
 
 /* Creates, changes or deletes an access key, to check that all nodes reach the same

@@ -292,8 +292,8 @@ struct sim {
     uint64_t epoch_capacity;
     /* The tracked outputs that checker_outputs.c has not checked yet. */
     struct list unchecked;
-    /* When each role's credentials last changed, or 0. */
-    uint64_t rotated_us[ROLE_COUNT];
+    /* When each role's password was last revoked, or 0. */
+    uint64_t revoked_us[ROLE_COUNT];
     struct checker *checker;
     struct pulls *pulls; /* The messages of the SQS and SMQ clients (checker_pull.c). */
     struct linked *linked; /* The messages of the AMQP clients (links.h). */
