@@ -12,7 +12,25 @@ struct world {
     struct stream_tick tick;
     struct stream stream;
     struct bytes spare; /* The thread's spare output buffer. */
+    uint64_t tenant_pending_bytes;
 };
+
+static bool
+admit(struct stream *s, uint64_t tenant)
+{
+    (void)s;
+    (void)tenant;
+    return true;
+}
+
+static uint64_t
+tenant_pending_bytes(struct stream *s)
+{
+    return CONTAINER_OF(s, struct world, stream)->tenant_pending_bytes;
+}
+
+static const struct stream_ops ops = {.admit = admit,
+                                      .tenant_pending_bytes = tenant_pending_bytes};
 
 static uint64_t
 number(void *context)
@@ -39,7 +57,8 @@ world_init(struct world *w)
                                    .keys_cb = newest_keys,
                                    .context = w};
     w->tick.now_ms = 1000;
-    w->stream = (struct stream){.tick = &w->tick,
+    w->stream = (struct stream){.ops = &ops,
+                                .tick = &w->tick,
                                 .number = 42,
                                 .thread_context = w->protocol->thread_new(&options),
                                 .pending_bytes_max = 1000000,
@@ -177,6 +196,21 @@ START_TEST(large_request_is_accounted_from_header_to_response)
     w.protocol->deliver(&w.stream, pop_rpc(&w));
     ck_assert_uint_eq(w.stream.pending_bytes, 0);
     ck_assert(stream_may_request(&w.stream));
+    world_fini(&w);
+}
+END_TEST
+
+START_TEST(large_request_is_rejected_if_its_tenant_has_too_much_pending)
+{
+    static char body[20001];
+    struct world w;
+    world_init(&w);
+    w.tenant_pending_bytes = 9 * (uint64_t)LIMIT_HTTP_PENDING_BYTES;
+    memset(body, 'x', sizeof body - 1);
+    feed(&w, "POST /call HTTP/1.1\r\nHost: h\r\nContent-Length: 20000\r\n\r\n");
+    feed(&w, body);
+    ck_assert_ptr_null(pop_rpc(&w));
+    ck_assert(has_written(&w, "503 "));
     world_fini(&w);
 }
 END_TEST
