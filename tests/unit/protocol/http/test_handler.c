@@ -255,6 +255,7 @@ suite_protocol(void)
         api_request_with_a_large_reply_waits_for_a_reservation,
         incomplete_request_times_out,
         large_request_is_accounted_from_header_to_response,
+        large_request_is_rejected_if_its_tenant_has_too_much_pending,
         unauthenticated_connection_has_a_request_limit,
         plaintext_client_gets_an_https_hint,
     };
