@@ -76,4 +76,22 @@ for (const nodes of [[1], [1, 2, 3]]) describe(`${nodes.length} nodes`, () => {
     assert.ok(reports.every((r) => r.file_bytes > 0.7 * news.bytes), JSON.stringify(reports));
     assert.deepEqual(lost, []);
   });
+
+  test("a flood that a paused subscription retains is rejected, and another topic loses nothing", async () => {
+    t.node = 0;
+    const quiet = await t.pair("quiet");
+    await t.json("subscription create stalled --topic news");
+    for (const name of ["quiet", "stalled"]) await t.json(`subscription pause ${name}`);
+    await t.publish(quiet, Array(50).fill({ body: "before" }));
+    const flooder = await t.client("news", "publisher");
+    let replies = [];
+    for (let i = 0; i < 120 && replies.every((reply) => reply.id); i++) {
+      replies = await Promise.all(Array.from({ length: 100 }, () => flooder.ask({ body, durability: 1 })));
+    }
+    assert.equal(replies.find((reply) => !reply.id)?.code, 502);
+    await t.publish(quiet, Array(50).fill({ body: "after" }));
+    await t.json("subscription resume quiet");
+    await until(async () => (await t.json("subscription show quiet")).messages === 100);
+    assert.deepEqual((await t.json("archive status")).lost, []);
+  });
 });
