@@ -103,12 +103,48 @@ disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_b
            !exceeds_share(b, q, t->end.position - from + size_bytes);
 }
 
+/* Trimming normally keeps an account's archives far below its share. They count here only if a
+ * subscription needs this topic's archive, because they could otherwise block a publisher until
+ * the next trim. */
+bool
+disk_space_allows_account(const struct broker *b,
+                          const struct queue *q,
+                          const struct account *a,
+                          uint64_t size_bytes)
+{
+    uint64_t all_bytes = account_stored_bytes(a) + size_bytes;
+    if (!exceeds_share(b, q, all_bytes))
+        return true;
+    if (q->topic == NULL)
+        return !exceeds_share(b, q, all_bytes - a->bytes[ACCOUNT_ARCHIVE]);
+    /* A topic message can still reach a backlog, as a subscription's dead letter. */
+    return topic_needed_from(q->topic) == TOPIC_NOT_NEEDED &&
+           !exceeds_share(b, q, a->bytes[ACCOUNT_BACKLOG]);
+}
+
 /* --- Trimming --- */
+
+/* Returns the size that decides whether the topic is trimmed. That is the size of its archive or,
+ * if larger, that of all files of the tenant that has the most bytes in its oldest segment. A
+ * tenant therefore gains nothing by spreading its messages over many topics. */
+static uint64_t
+trim_size_bytes(const struct broker *b, const struct queue *topic)
+{
+    const struct topic *t = topic->topic;
+    if (t->first == t->count)
+        return 0;
+    const struct account *a = account_find(
+        &b->state->accounts, charges_largest(t->segments[t->first].charges));
+    if (a->bytes[ACCOUNT_ARCHIVE] <= disk_space_small_bytes(b, topic))
+        return topic_archive_bytes(t);
+    return max_u64(topic_archive_bytes(t),
+                   a->bytes[ACCOUNT_ARCHIVE] + a->bytes[ACCOUNT_BACKLOG]);
+}
 
 static bool
 is_over_threshold(const struct broker *b, const struct queue *topic)
 {
-    return exceeds_share(b, topic, 2 * topic_archive_bytes(topic->topic));
+    return exceeds_share(b, topic, 2 * trim_size_bytes(b, topic));
 }
 
 /* Returns true if the topic has a segment that starts before the position needed_from. */
@@ -133,6 +169,17 @@ struct candidate {
     uint64_t needed_from;
 };
 
+/* Returns true if topic x must be trimmed before topic y. */
+static bool
+is_larger(const struct broker *b, const struct queue *x, const struct queue *y)
+{
+    uint64_t x_bytes = trim_size_bytes(b, x);
+    uint64_t y_bytes = trim_size_bytes(b, y);
+    return x_bytes != y_bytes
+               ? x_bytes > y_bytes
+               : topic_archive_bytes(x->topic) > topic_archive_bytes(y->topic);
+}
+
 /* Returns the candidate with the largest archive that must and can be trimmed, or NULL. */
 static struct queue *
 find_largest(const struct broker *b, const struct candidate *candidates, size_t count)
@@ -141,8 +188,7 @@ find_largest(const struct broker *b, const struct candidate *candidates, size_t 
     for (const struct candidate *c = candidates; c < candidates + count; c++) {
         const struct topic *t = c->queue->topic;
         if (has_unneeded_segment(t, c->needed_from) &&
-            (largest == NULL ||
-             topic_archive_bytes(t) > topic_archive_bytes(largest->topic)) &&
+            (largest == NULL || is_larger(b, c->queue, largest)) &&
             is_over_threshold(b, c->queue))
             largest = c->queue;
     }

@@ -8,6 +8,9 @@
  * - A publish to a topic is rejected if those needed segments would exceed the share.
  * - A durable publish to a queue is rejected if the queue's messages would exceed the share.
  *
+ * The same rules apply to the sum of what one tenant has stored in all queues and topics
+ * (broker/storage_quota.h).
+ *
  * All shares shrink together as the disk fills. The largest user therefore reaches its share
  * first, and the space that is free at that moment remains for the smaller users. Core thread
  * only. */
@@ -16,6 +19,7 @@
 
 #include "broker/segments.h"
 
+struct account;
 struct queue;
 
 /* The space that a majority of the voters has for one kind of segment file. */
@@ -63,6 +67,13 @@ uint64_t disk_space_small_bytes(const struct broker *b, const struct queue *q);
  * more. */
 bool
 disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_bytes);
+
+/* Returns true if a tenant's account stays within its share after it has published size_bytes
+ * more to q. */
+bool disk_space_allows_account(const struct broker *b,
+                               const struct queue *q,
+                               const struct account *a,
+                               uint64_t size_bytes);
 
 /* Accounts for size_bytes that were appended to the topic's archive, and schedules a trim if
  * the archive is now too large. */

@@ -118,14 +118,16 @@ publish_check_capacity(const struct broker *b,
     if (!has_valid_fields(publish))
         return FAILURE_INTERNAL;
     unsigned code = storage_quota_check(b, tenant, cost, has_dedup);
+    if (code != 0 || (publish->fields.durability == 0 && q->topic == NULL))
+        return code;
+    code = storage_quota_check_disk(b, tenant, q, cost);
     if (code != 0)
         return code;
-    if ((publish->fields.durability > 0 || q->topic != NULL) &&
-        !disk_space_allows(b, q, cost))
+    if (!disk_space_allows(b, q, cost))
         return FAILURE_NO_DISK_SPACE;
     if (q->topic != NULL)
         return fanout_check(b, lq, publish);
-    return b->is_full && publish->fields.durability > 0 ? FAILURE_NO_DISK_SPACE : 0;
+    return b->is_full ? FAILURE_NO_DISK_SPACE : 0;
 }
 
 unsigned

@@ -1,5 +1,5 @@
-/* Compares a tenant's account with its quota and its shares. While the node is less than half
- * full, no share can be reached, so the default quota needs no account lookup. */
+/* Compares a tenant's account with its quota and its shares. No share of the memory can be
+ * reached while less than half of it is in use, so those checks normally end early. */
 #include "broker/storage_quota.h"
 
 #include "broker/internal.h"
@@ -105,6 +105,18 @@ storage_quota_check(const struct broker *b,
         return FAILURE_NO_MEMORY;
     unsigned code = check_memory(b, t, cost_bytes);
     return code == 0 && has_dedup ? check_dedups(b, t) : code;
+}
+
+unsigned
+storage_quota_check_disk(const struct broker *b,
+                         struct tenant *t,
+                         const struct queue *q,
+                         uint64_t cost_bytes)
+{
+    if (limit_of(t) == QUOTA_UNLIMITED ||
+        disk_space_allows_account(b, q, account_of(b, t), cost_bytes))
+        return 0;
+    return reject(t, FAILURE_NO_DISK_SPACE);
 }
 
 uint64_t

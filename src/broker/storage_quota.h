@@ -31,6 +31,14 @@ unsigned storage_quota_check(const struct broker *b,
                              uint64_t cost_bytes,
                              bool has_dedup);
 
+/* Returns 0 if the tenant's share of the disk has space for a durable message of cost_bytes in q.
+ * Otherwise counts the rejection and returns FAILURE_QUOTA_STORED_BYTES, or returns
+ * FAILURE_NO_DISK_SPACE for a tenant without an access key. */
+unsigned storage_quota_check_disk(const struct broker *b,
+                                  struct tenant *t,
+                                  const struct queue *q,
+                                  uint64_t cost_bytes);
+
 /* Returns true if the tenant may add `amount` bytes to an account counter. All tenants together
  * have used_bytes of the resource, whose size is max_bytes. */
 bool storage_quota_has_share(const struct broker *b,

@@ -384,6 +384,72 @@ START_TEST(a_flood_of_producers_evicts_only_its_own)
 }
 END_TEST
 
+/* --- Shares of the disk --- */
+
+#define DISK_BYTES 200000
+
+/* Starts a leader with two keys, the topic "news" and eight more topics, on a disk that has
+ * DISK_BYTES free above its margin. If is_paused is true, each of those has a paused subscription. */
+static void
+begin_with_topics(bool is_paused)
+{
+    news_begin(&n);
+    create_keys();
+    for (int i = 0; i < 8; i++) {
+        char name[8];
+        char sub[8];
+        struct queue_spec spec;
+        (void)snprintf(name, sizeof name, "t%d", i);
+        (void)snprintf(sub, sizeof sub, "s%d", i);
+        world_spec(&spec, name);
+        ck_assert_uint_eq(broker_create_topic(n.w.b, &spec), 0);
+        if (!is_paused)
+            continue;
+        struct subscription_spec paused = {.topic = slice_from_text(name)};
+        world_spec(&paused.queue, sub);
+        ck_assert_uint_eq(broker_create_subscription(n.w.b, &paused), 0);
+        ck_assert_uint_eq(broker_set_paused(n.w.b, news_queue(&n, sub), true), 0);
+    }
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        broker_set_free_space(n.w.b, kind,
+                              (struct disk_space){2 * DISK_BYTES, DISK_BYTES});
+}
+
+/* Publishes twice the size of the disk to the eight topics in turn. Stops at the first rejection
+ * and returns its code, or returns 0. */
+static unsigned
+flood_topics(void)
+{
+    unsigned code = 0;
+    for (unsigned i = 0; code == 0 && i < 2 * DISK_BYTES / BODY_BYTES; i++) {
+        code = send_as("FLOOD", (char[]){'t', (char)('0' + i % 8), '\0'}, NULL);
+        world_tick(&n.w, 1);
+    }
+    return code;
+}
+
+/* The quiet key's topic is larger than each of the flooder's. */
+START_TEST(a_flood_of_many_topics_trims_only_the_flooders_archives)
+{
+    begin_with_topics(false);
+    send_several("QUIET", "news", 35);
+    uint64_t quiet_bytes = usage("QUIET");
+    ck_assert_uint_eq(flood_topics(), 0);
+    ck_assert_uint_gt(broker_trimmed_bytes(n.w.b), DISK_BYTES);
+    ck_assert_uint_eq(usage("QUIET"), quiet_bytes);
+}
+END_TEST
+
+START_TEST(a_flood_of_many_paused_topics_is_rejected_before_other_keys)
+{
+    begin_with_topics(true);
+    ck_assert_uint_eq(flood_topics(), FAILURE_QUOTA_STORED_BYTES);
+    ck_assert_uint_gt(usage("FLOOD"), DISK_BYTES / 10 * 9);
+    ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
+    send_several("QUIET", "news", 4);
+}
+END_TEST
+
 /* --- Dead-letter queues --- */
 
 START_TEST(dead_letters_stay_in_their_queue_while_the_target_is_full)
@@ -450,6 +516,8 @@ suite_storage_quota(void)
     tcase_add_test(tc, a_flood_of_deduplication_ids_leaves_some_for_other_keys);
     tcase_add_test(tc, consumers_that_never_acknowledge_leave_memory_for_other_keys);
     tcase_add_test(tc, a_flood_of_producers_evicts_only_its_own);
+    tcase_add_test(tc, a_flood_of_many_topics_trims_only_the_flooders_archives);
+    tcase_add_test(tc, a_flood_of_many_paused_topics_is_rejected_before_other_keys);
     tcase_add_loop_test(tc, dead_letters_stay_in_their_queue_while_the_target_is_full,
                         0, 2);
     tcase_add_test(
