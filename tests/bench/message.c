@@ -154,7 +154,7 @@ unframe(struct bench *b, int conn)
 static inline void
 parse(struct bench *b, uint64_t conn, enum login_role role)
 {
-    const struct request_source speaker = {conn, role, QUEUE_DISTRIBUTE};
+    const struct request_source speaker = {conn, role, QUEUE_DISTRIBUTE, false};
     for (int i = 0; i < GROUP; i++) {
         b->requests[i] = request_parse(b->parser, &speaker, true, b->payloads[i]);
         if (b->requests[i] == NULL || b->requests[i]->code != 0)
