@@ -79,16 +79,9 @@ next_part(struct slice *rest)
     return part;
 }
 
-static bool
-log_in_plain(struct amqp *a, struct slice response)
-{
-    struct slice authzid = next_part(&response);
-    struct slice id = next_part(&response);
-    return log_in_as(a, id, authzid, &response);
-}
-
+/* Sends the outcome. id is the access key id that the client has claimed, or is empty. */
 static void
-conclude(struct amqp *a, bool is_valid)
+conclude(struct amqp *a, struct slice id, bool is_valid)
 {
     bool is_suspended = a->context->keys->is_suspended;
     struct amqp_frame f = amqp_frame_begin(a, NULL, AMQP_SASL_OUTCOME);
@@ -104,7 +97,6 @@ conclude(struct amqp *a, bool is_valid)
         amqp_close(a, ENDING_REFUSED, SUSPENDED_ERROR);
         return;
     }
-    struct slice id = slice_of(a->identity.id, a->identity.id_size);
     a->stream->ops->auth_failed(
         a->stream,
         &(struct auth_failure){
@@ -122,15 +114,21 @@ amqp_on_sasl(struct amqp *a, const struct amqp_value *performative)
     struct amqp_value mechanism = amqp_next(&f);
     struct slice response = amqp_next_of(&f, AMQP_BINARY).data;
     amqp_renew_keys(a->context);
-    if (performative->descriptor != AMQP_SASL_INIT)
-        conclude(a, false);
-    else if (amqp_is_text(&mechanism, "PLAIN"))
-        conclude(a, log_in_plain(a, response));
-    else if (amqp_is_text(&mechanism, "EXTERNAL"))
-        conclude(a, log_in_as(a, a->stream->ops->peer_name(a->stream), response, NULL));
-    else
-        conclude(a, amqp_is_text(&mechanism, "ANONYMOUS") &&
-                        !a->context->options.needs_login);
+    struct slice id = slice_from_text("");
+    if (performative->descriptor != AMQP_SASL_INIT) {
+        conclude(a, id, false);
+    } else if (amqp_is_text(&mechanism, "PLAIN")) {
+        struct slice authzid = next_part(&response);
+        id = next_part(&response);
+        conclude(a, id, log_in_as(a, id, authzid, &response));
+    } else if (amqp_is_text(&mechanism, "EXTERNAL")) {
+        id = a->stream->ops->peer_name(a->stream);
+        conclude(a, id, log_in_as(a, id, response, NULL));
+    } else {
+        conclude(a, id,
+                 amqp_is_text(&mechanism, "ANONYMOUS") &&
+                     !a->context->options.needs_login);
+    }
 }
 
 void

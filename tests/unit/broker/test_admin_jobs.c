@@ -144,6 +144,7 @@ START_TEST(a_running_task_is_an_admin_job)
     ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 1);
     world_commit(&w);
     world_fail_over(&w);
+    t = world_queue(&w)->tenant; /* The new leader has its own state. */
     ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 1);
     advance_ms(1100);
     ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 0);
