@@ -162,8 +162,7 @@ authz_allow_role(struct broker *b,
 static bool
 may_move_to(const struct access_key *key, struct slice target)
 {
-    return target.size == 0 ||
-           (access_permissions(key, target) & ACCESS_PUBLISH) != 0;
+    return target.size == 0 || (access_permissions(key, target) & ACCESS_PUBLISH) != 0;
 }
 
 bool

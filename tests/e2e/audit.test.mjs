@@ -116,10 +116,9 @@ test("N1 a notification is pushed only to administrators that have subscribed", 
   await other.ask({ cmd: "movetodlq", id: (await other.ask({ cmd: "addmsg", body: "poison", durability: 1 })).id });
   const [notification] = (await listener.take((frame) => frame.cmd === "notifications", "a notification")).events;
   assert.deepEqual([notification.action, notification.details], ["dlq.grown", { count: 1, total: 1 }]);
-  for (const client of [other, revoked]) {
-    await client.ask({ cmd: "getcfg" });
-    assert.deepEqual(client.frames, []);
-  }
+  await other.ask({ cmd: "getcfg" });
+  await revoked.closed;
+  assert.deepEqual([other.frames, revoked.frames], [[], []]);
 });
 
 test("N1 notifications --follow neither loses nor repeats events during a failover", async (t) => {
