@@ -190,13 +190,13 @@ const HOLDINGS = {
     return isClosed(await h.logIn("publisher"));
   } },
   "subscriber": { credentials: WEBSOCKET, async acquire(h) {
-    await h.create(1);
+    await h.create(1, "queue", "saved-session-timeout-secs=900");
     const c = await h.logIn("subscriber", { capacity: 1 });
     await c.message();
     return () => isClosed(c)() && h.hasNoSession();
   } },
   "saved session": { credentials: WEBSOCKET, async acquire(h) {
-    await h.create(1);
+    await h.create(1, "queue", "saved-session-timeout-secs=900");
     const c = await h.logIn("subscriber", { capacity: 1 });
     await c.message();
     await c.drop();
@@ -319,6 +319,7 @@ for (const changesLeader of IS_LONG ? [true, false] : [true]) {
     assert.deepEqual(await until(() => titles(others, true)), []);
 
     await Promise.all(groups.map(revoke));
+    const revokedAt = Date.now();
     let pending = others.filter((c) => c.mustEnd);
     await until(async () => {
       const left = await titles(pending, false);
@@ -326,6 +327,7 @@ for (const changesLeader of IS_LONG ? [true, false] : [true]) {
       assert.deepEqual(left, []);
       return true;
     }, END_MS);
+    t.diagnostic(`the last holding ended within ${Date.now() - revokedAt} ms, which includes the second of --keep`);
     assert.deepEqual(await titles(downloads.filter((c) => c.mustEnd), false), []);
     assert.deepEqual(await titles(cases.filter((c) => !c.mustEnd), true), []);
     t.diagnostic(`${cases.filter((c) => c.mustEnd).length} of ${cases.length} holdings have ended`);
