@@ -130,8 +130,8 @@ test("a corrupt record header stops the start with the file and offset, and the 
 });
 
 test("a node under memory pressure rejects messages, and still admits clients that remove them", async () => {
-  // Paging is off, so that the messages fill the memory.
-  const small = await Cluster.up({ nodes: 1, dataKiB: 640 << 10, set: { "max-messages-memory": 1 << 30, "resident-bytes": 0 } });
+  // Paging is off, so that the messages fill the memory. With this limit, the publisher's share is 128 MiB.
+  const small = await Cluster.up({ nodes: 1, dataKiB: 790 << 10, set: { "max-messages-memory": 1 << 30, "resident-bytes": 0 } });
   try {
     let publisher = await small.publisher();
     const body = "x".repeat(60000);
