@@ -71,7 +71,7 @@ test("leases and long polls appear in the metrics, the status page and holdfastc
   assert.equal(value(await scrape(node), "holdfast_queue_messages", { queue, state: "in_flight" }), 1);
   const status = JSON.parse((await get(`${node.metrics}/status`)).text).queues.find((q) => q.queue === queue);
   assert.deepEqual([status.in_flight, status.leased, status.polls], [1, 1, 1]);
-  assert.match(printed("queue", "show", queue, "--socket", node.socket), /in flight 1,.*\nleased 1, waiting polls 1\n/);
+  assert.match(printed("queue", "show", queue, "--socket", node.socket), /in flight 1,.*\nretrying 0, delayed 0, leased 1, waiting polls 1\n/);
   assert.match(printed("top", "--count", "2", "--socket", node.socket), new RegExp(`^${queue} +1 +1 +0 +0 +0 +1$`, "m"));
 
   await sqs(0, "ChangeMessageVisibility", { QueueUrl, ReceiptHandle: first.ReceiptHandle, VisibilityTimeout: 0 });
