@@ -5,6 +5,7 @@
 #include "broker/dispatch.h"
 #include "broker/internal.h"
 #include "broker/publish.h"
+#include "broker/publish_rate.h"
 #include "queue/dedup.h"
 #include "queue/tenant.h"
 
@@ -37,6 +38,45 @@ check(const struct queue *q, const struct api_send *send)
     return is_long ? FAILURE_BODY_SIZE : 0;
 }
 
+/* Returns the deduplication entry of the original message if `send` is a duplicate, or NULL. */
+static const struct dedup *
+find_first(const struct broker *b, const struct queue *q, const struct api_send *send)
+{
+    return send->dedup_size == 0
+               ? NULL
+               : dedup_find(q, slice_of(send->dedup, send->dedup_size),
+                            b->clock.time_ms);
+}
+
+/* Charges the request's messages, except duplicates, to the rate quotas of its tenant. Returns
+ * false after it has rejected the request.
+ *
+ * A batch is admitted or rejected as a whole. Its messages therefore stay in order, and the client
+ * gets an error that SDKs retry automatically. */
+static bool
+admit_rate(struct broker *b, struct queue *q, struct api_request *request)
+{
+    unsigned messages = 0;
+    uint64_t size_bytes = 0;
+    for (unsigned i = 0; i < request->entries; i++) {
+        if (find_first(b, q, &request->send[i]) != NULL)
+            continue;
+        messages++;
+        size_bytes += request->send[i].publish.body->size;
+    }
+    struct tenant *tenant = tenant_of_key(b->state, request->key, q);
+    unsigned code =
+        messages == 0 ? 0 : publish_rate_admit(b, tenant, messages, size_bytes);
+    if (code == 0)
+        return true;
+    rejections_add(b, q, code, messages);
+    /* api_refuse() would append a log entry for each rejection. */
+    b->refusals[code - FAILURE_FIRST]++;
+    request->code = (uint16_t)code;
+    api_reply(b, request, batch_required_for_read(b));
+    return false;
+}
+
 /* Publishes message i and returns the batch that the reply must wait for. A duplicate
  * gets the result of the original message, even if the queue is now full. */
 static uint64_t
@@ -48,8 +88,7 @@ send_one(struct broker *b,
     struct api_send *send = &request->send[i];
     struct slice id = slice_of(send->dedup, send->dedup_size);
     uint64_t delay_ms = (uint64_t)1000 * send->publish.fields.delay_secs;
-    const struct dedup *first =
-        id.size == 0 ? NULL : dedup_find(lq->queue, id, b->clock.time_ms);
+    const struct dedup *first = find_first(b, lq->queue, send);
     uint64_t required_batch = BATCH_NONE;
     if (first != NULL) {
         request->results[i].id = first->id;
@@ -78,6 +117,10 @@ api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
     uint64_t required_batch = BATCH_NONE;
     bool is_atomic = (request->flags & API_IS_ATOMIC) != 0;
     uint64_t size_bytes = 0;
+    for (unsigned i = 0; i < request->entries; i++)
+        apply_defaults(q, &request->send[i]);
+    if (!admit_rate(b, lq->queue, request))
+        return;
     for (unsigned i = 0; i < request->entries; i++) {
         unsigned code = check(q, &request->send[i]);
         size_bytes += code == 0 ? request->send[i].publish.body->size : 0;
@@ -95,7 +138,6 @@ api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
     }
     for (unsigned i = 0; i < request->entries; i++) {
         if (request->results[i].code == 0) {
-            apply_defaults(q, &request->send[i]);
             uint64_t batch = send_one(b, lq, request, i);
             required_batch = batch > required_batch ? batch : required_batch;
         }

@@ -25,6 +25,7 @@
 #include "broker/outbox.h"
 #include "broker/producer.h"
 #include "broker/publish.h"
+#include "broker/publish_rate.h"
 #include "broker/recovery.h"
 #include "broker/session.h"
 #include "broker/settle.h"
@@ -119,6 +120,7 @@ broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     b->assigns_left = TICK_ASSIGNS_MAX;
     b->config_version++;
     clock_start(&b->clock, now_ms, time_ms, s->epoch_floor_ms + LIMIT_ID_AHEAD_MS);
+    publish_rate_begin(b);
     LIST_FOREACH (node, &s->queues)
         leader_queue_new(b, CONTAINER_OF(node, struct queue, in_state));
     LIST_FOREACH (node, &s->queues)
@@ -297,6 +299,7 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     b->released = 0;
     b->leases_ended = 0;
     b->pager.tick_in_bytes = 0;
+    publish_rate_tick(b);
     dispatch_dirty(b);
     struct timer *timer;
     while ((timer = timer_pop(b)) != NULL)

@@ -56,6 +56,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/poller.c src/broker/poller.h \
 	src/broker/parked.c src/broker/parked.h \
 	src/broker/publish.c src/broker/publish.h \
+	src/broker/publish_rate.c src/broker/publish_rate.h \
 	src/broker/quota.c src/broker/quota.h \
 	src/broker/reads.c src/broker/reads.h \
 	src/broker/reattach.c \

@@ -293,6 +293,8 @@ struct broker {
     uint64_t config_version;
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
     struct rejections rejections;
+    /* The monotonic time at which the publish rates of the tenants were last measured. */
+    uint64_t rates_measured_ms;
     struct recovery *recovery; /* The running segment recovery, or NULL. */
     uint32_t assigns_left;     /* Assignments remaining in this iteration. */
     uint32_t expired;          /* Messages expired in this iteration. */

@@ -15,6 +15,7 @@
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/producer.h"
+#include "broker/publish_rate.h"
 #include "broker/storage_quota.h"
 #include "queue/dedup.h"
 #include "queue/producer.h"
@@ -139,6 +140,9 @@ publish_check(const struct broker *b,
     const struct queue *q = c->lq->queue;
     if (c->type != QUEUE_COPY && find_first(b, q, publish) != NULL)
         return 0; /* A duplicate needs no capacity. */
+    unsigned code = publish_rate_admit(b, c->tenant, 1, publish->body->size);
+    if (code != 0)
+        return code;
     if (publish->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES])
         return FAILURE_BODY_SIZE;
     if (c->type == QUEUE_COPY)

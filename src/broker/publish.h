@@ -30,9 +30,13 @@ unsigned publish_check_capacity(const struct broker *b,
                                 struct tenant *tenant,
                                 const struct publish_fields *publish,
                                 bool has_dedup);
-/* Returns 0 if the client may publish the message now, or else an error code. Checks
- * max-message-bytes and then calls publish_check_capacity(). A duplicate is always accepted, and
- * copy mode checks only max-message-bytes and memory. */
+/* Returns 0 if the client may publish the message now, or else an error code. Charges the
+ * message to the tenant's rate quotas, checks max-message-bytes and then calls
+ * publish_check_capacity(). Copy mode checks only the memory instead of the capacity. A duplicate
+ * is always accepted and is not charged.
+ *
+ * The charge remains if a later check fails, so that the rate quotas also limit a client that
+ * floods a full queue. */
 unsigned publish_check(const struct broker *b,
                        const struct client *c,
                        const struct publish_fields *publish);

@@ -43,6 +43,7 @@ struct budget_tenant {
     uint64_t pending_bytes;        /* Its part of thread_budget.pending_bytes. */
     uint64_t output_bytes;         /* The sum of its connections' output_bytes. */
     uint64_t reserved_reply_bytes; /* Its part of thread_budget.reserved_reply_bytes. */
+    uint64_t throttled_until_ms;   /* See conn_throttle.c. */
     struct waiters input_waiters;  /* See conn_input_limit.c. */
     struct waiters reply_waiters;  /* See conn_reserve.c. */
 };

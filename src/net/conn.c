@@ -95,6 +95,9 @@ on_timer(struct timer *timer)
     case CONN_DUE_SILENCE:
         conn_check_silence(c);
         break;
+    case CONN_DUE_THROTTLE:
+        conn_end_throttle(c);
+        break;
     case CONN_DUE_PROTOCOL:
         conn_tick(c);
         break;
@@ -134,6 +137,7 @@ create_conn(struct arrival *a)
     c->fd = a->fd;
     c->accepted_ms = a->accepted_ms;
     c->last_write_ms = worker_now_ms(w);
+    c->window_bytes = LIMIT_PENDING_BYTES;
     list_init(&c->logins);
     init_stream(c);
     c->listener = &w->shared->listeners[a->listener];

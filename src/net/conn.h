@@ -12,6 +12,7 @@
  *   conn_reserve.c       reservations for large replies
  *   conn_silence.c       timeout for silent consumers
  *   conn_tenant.c        the tenant and its quota of connections
+ *   conn_throttle.c      pauses for clients that exceed a rate quota
  *   conn_state.c         the state machine and shared helpers
  *
  * conn_steps.h declares the functions that these files share. Only the thread of
@@ -50,6 +51,7 @@ enum conn_due {
     CONN_DUE_PROBE,
     /* It is time to check whether a consumer has exceeded its timeout. */
     CONN_DUE_SILENCE,
+    CONN_DUE_THROTTLE, /* The pause after an exceeded rate quota has ended. */
     CONN_DUE_PROTOCOL, /* The protocol's stream.due_ms has arrived. */
 };
 
@@ -105,6 +107,11 @@ struct conn {
     /* The time of the next check of the consumer timeout, or 0 if the connection has no
      * such timeout. */
     uint64_t silence_check_ms;
+    /* The end of the pause in reading after an exceeded rate quota, or 0 if there is none. */
+    uint64_t throttled_until_ms;
+    /* The limit on stream.pending_bytes. It is below LIMIT_PENDING_BYTES only because of a rate
+     * quota (conn_throttle.c). */
+    size_t window_bytes;
     /* A reference to the tenant whose budget is charged for the connection. Never NULL. */
     struct budget_tenant *tenant;
     uint64_t login_tenant;  /* The tenant that was predicted for the login request. */

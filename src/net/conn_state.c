@@ -194,12 +194,19 @@ silence_deadline(const struct conn *c)
 }
 
 static uint64_t
+throttle_deadline(const struct conn *c)
+{
+    return c->throttled_until_ms != 0 ? c->throttled_until_ms : UINT64_MAX;
+}
+
+static uint64_t
 next_deadline(const struct conn *c)
 {
     if (c->state == CONN_FLUSH || c->state == CONN_LINGER)
         return c->ends_ms;
     uint64_t at = earlier(message_deadline(c), login_deadline(c));
     at = earlier(at, earlier(probe_deadline(c), silence_deadline(c)));
+    at = earlier(at, throttle_deadline(c));
     return earlier(at, earlier(stuck_deadline(c), c->stream.due_ms));
 }
 
@@ -226,6 +233,8 @@ conn_next_due(const struct conn *c, uint64_t now_ms)
         return CONN_DUE_PROBE;
     if (silence_deadline(c) <= now_ms)
         return CONN_DUE_SILENCE;
+    if (throttle_deadline(c) <= now_ms)
+        return CONN_DUE_THROTTLE;
     return stuck_deadline(c) <= now_ms ? CONN_DUE_STUCK : CONN_DUE_PROTOCOL;
 }
 
@@ -283,17 +292,20 @@ coming_bytes(const struct conn *c)
     return conn_pending_output_bytes(c) + c->stream.expected_bytes;
 }
 
-/* Returns this connection's limit on pending request bytes. The limit is at least 1, so
- * that every client makes progress when the budget is exhausted. */
+/* Returns this connection's limit on pending request bytes. Unless the connection is
+ * throttled, the limit is at least 1, so that every client makes progress when the budget is
+ * exhausted. */
 static size_t
 pending_end(const struct conn *c)
 {
+    if (c->throttled_until_ms != 0)
+        return 0;
     const struct thread_budget *budget = &c->worker->budget;
     uint64_t others = budget_request_load(budget, c->tenant) - c->stream.pending_bytes;
     if (budget_must_yield(budget, c->tenant) || others > budget->pending_request_max)
         return 1;
     uint64_t left = budget->pending_request_max - others + 1;
-    return left < LIMIT_PENDING_BYTES ? left : LIMIT_PENDING_BYTES;
+    return left < c->window_bytes ? left : c->window_bytes;
 }
 
 bool
@@ -312,7 +324,8 @@ conn_is_drained(const struct conn *c)
 {
     return !c->stream.is_busy && c->stream.large_reply_bytes == 0 &&
            c->stream.pending_requests <= LIMIT_PENDING_REQUESTS / DRAINED_FRACTION &&
-           c->stream.pending_bytes <= LIMIT_PENDING_BYTES / DRAINED_FRACTION &&
+           c->throttled_until_ms == 0 &&
+           c->stream.pending_bytes <= c->window_bytes / DRAINED_FRACTION &&
            coming_bytes(c) <= conn_max_unsent_bytes(c) / 2 / DRAINED_FRACTION &&
            is_within_budget(c);
 }

@@ -151,6 +151,16 @@ void conn_check_silence(struct conn *c);
 /* Starts the consumer timeout of a connection that has just logged in. */
 void conn_watch_silence(struct conn *c);
 
+/* --- conn_throttle.c --- */
+
+/* Pauses reading if the reply reports an exceeded rate quota, and adjusts the connection's window.
+ * rpc is borrowed and must satisfy rpc_is_request(). */
+void conn_throttle_on_reply(struct conn *c, const struct rpc_msg *rpc);
+/* Sets the connection's window to its minimum. */
+void conn_reduce_window(struct conn *c);
+/* Ends the pause when throttled_until_ms is reached. */
+void conn_end_throttle(struct conn *c);
+
 /* --- conn_state.c --- */
 
 /* Changes the state and asserts that the transition is allowed. Entering CONN_OPEN

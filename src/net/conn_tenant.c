@@ -92,6 +92,8 @@ conn_admit(struct conn *c, uint64_t tenant)
         return false;
     }
     move_budget(c, budget_get_tenant(budget, tenant));
+    if (quotas_limit_rate(&quotas))
+        conn_reduce_window(c);
     return true;
 }
 

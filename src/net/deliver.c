@@ -298,6 +298,8 @@ deliver_rpcs(struct worker *w, struct mail *mail)
             deliver_backlog(c);
             c = find(w, rpc->conn);
         }
+        if (c != NULL && rpc_is_request(rpc->kind))
+            conn_throttle_on_reply(c, rpc);
         if (c == NULL)
             deliver_discard(w, rpc);
         else if (must_wait(c, rpc))

@@ -17,6 +17,7 @@ src_net_libnet_a_SOURCES = \
 	src/net/conn_state.c \
 	src/net/conn_steps.h \
 	src/net/conn_tenant.c \
+	src/net/conn_throttle.c \
 	src/net/conn_write.c \
 	src/net/control.h \
 	src/net/deliver.c src/net/deliver.h \

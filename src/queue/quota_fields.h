@@ -105,6 +105,14 @@ quota_limit(const struct quotas *quotas, enum quota_id id)
                : value;
 }
 
+/* Returns true if max-publish-rate or max-publish-bytes-rate is a number. */
+static inline bool
+quotas_limit_rate(const struct quotas *quotas)
+{
+    return quota_get(quotas, QUOTA_PUBLISH_RATE) <= QUOTA_MAX ||
+           quota_get(quotas, QUOTA_PUBLISH_BYTES_RATE) <= QUOTA_MAX;
+}
+
 /* Returns the highest usage that a limit from quota_limit() currently allows. `usage` is what
  * the tenant uses, and `available` is the part of the resource that nobody uses. */
 static inline uint64_t

@@ -19,6 +19,16 @@
 
 struct stored_access;
 
+/* The leader's state for one rate quota of a tenant (broker/publish_rate.h). */
+struct tenant_rate {
+    uint64_t limit; /* The quota when the bucket was last refilled. */
+    /* The thousandths of a token that the bucket lacks to be full. */
+    uint64_t spent;
+    uint64_t refilled_ms; /* The monotonic time of the last refill. */
+    /* The messages or bytes that were admitted since the rate was last measured. */
+    uint64_t recent;
+};
+
 struct tenant {
     struct list_node in_tenants; /* The node in state->tenants. */
     struct map_node in_by_id;    /* Not linked if the id is empty. */
@@ -36,6 +46,8 @@ struct tenant {
      * maintains its element. Read it with tenant_usage(), because the stored bytes are in the
      * tenant's account instead. */
     uint64_t usage[QUOTA_COUNT];
+    struct tenant_rate message_rate;
+    struct tenant_rate byte_rate;
     /* The requests that this node has rejected because of each quota (broker/quota.h). */
     uint64_t rejected[QUOTA_COUNT];
     /* The values of `rejected` when the node last logged them. */

@@ -58,8 +58,8 @@ function openSocket(url, options) {
 }
 
 /** Returns a connection in the format of clients.mjs, with a sender and a receiver. url is
- * amqps://NAME:PASSWORD@HOST:PORT, and options are TLS options. */
-export async function connectAmqp({ url, options, address, body, durability, nextKey = () => undefined }) {
+ * amqps://NAME:PASSWORD@HOST:PORT, and options are TLS options. A rejected message is fatal unless ignoresErrors is set. */
+export async function connectAmqp({ url, options, address, body, durability, ignoresErrors, nextKey = () => undefined }) {
   const { socket, on, ask } = openSocket(url, options);
   let [sent, confirmed, credit, window, received, accepted] = [0, 0, 0, 0, 0, 0]; // credit and window are upper limits for sent.
   on[FLOW] = (flow) => {
@@ -84,7 +84,7 @@ export async function connectAmqp({ url, options, address, body, durability, nex
     publish(work) {
       on[DISPOSITION] = (disposition) => {
         const [, first, last = first, , state] = numbers(disposition);
-        assert.equal(state, ACCEPTED);
+        if (!ignoresErrors) assert.equal(state, ACCEPTED);
         confirmed += last - first + 1;
         work.finish(last - first + 1);
       };

@@ -1,0 +1,94 @@
+/* Slows down a client whose publishes exceed a rate quota (broker/publish_rate.h).
+ *
+ * A rejection costs the core thread and the peer links almost as much as a publish, so a client
+ * that ignores the errors must not be able to send requests at full speed. Two rules apply:
+ *
+ * 1. After a rejection, the connection is not read for at least PAUSE_MIN_MS. The pauses for all
+ *    rejections of a tenant on this thread add up, so further connections do not increase the
+ *    tenant's rate of rejections until the pause reaches PAUSE_MAX_MS.
+ * 2. A rejection also reduces the connection's window, which limits the bytes of its pending
+ *    requests. Every other reply enlarges the window by a fraction of its request's size. The
+ *    rejections after a pause are therefore a fraction of the successful requests.
+ *
+ * If a tenant has a rate quota, its connections start with the reduced window, so that a client
+ * gains nothing by reconnecting. Output is never delayed. */
+#include "net/conn_steps.h"
+
+#include "base/minmax.h"
+#include "rpc/api_request.h"
+
+#define PAUSE_MIN_MS       50
+/* A token bucket holds the tokens of one second, so a longer pause would keep the tenant below its
+ * quota. */
+#define PAUSE_MAX_MS       1000
+/* A rejection adds PAUSE_EACH_MS to the tenant's pause, and 1 ms for each PAUSE_BYTES_PER_MS of the
+ * request. */
+#define PAUSE_EACH_MS      2
+#define PAUSE_BYTES_PER_MS 4096
+#define WINDOW_MIN_BYTES   4096
+/* The window grows by a factor of 1 + 1 / GROWTH_DIVISOR in each round trip. With faster growth,
+ * a flooder alternates between large bursts and long pauses, and the bursts delay other tenants. */
+#define GROWTH_DIVISOR     8
+
+static bool
+is_rate_error(unsigned code)
+{
+    return code == FAILURE_QUOTA_PUBLISH_RATE ||
+           code == FAILURE_QUOTA_PUBLISH_BYTES_RATE;
+}
+
+static void
+pause_input(struct conn *c, size_t request_bytes)
+{
+    struct budget_tenant *t = c->tenant;
+    uint64_t now_ms = worker_now_ms(c->worker);
+    uint64_t added_ms = PAUSE_EACH_MS + request_bytes / PAUSE_BYTES_PER_MS;
+    t->throttled_until_ms = min_u64(max_u64(t->throttled_until_ms, now_ms) + added_ms,
+                                    now_ms + PAUSE_MAX_MS);
+    c->throttled_until_ms = max_u64(t->throttled_until_ms, now_ms + PAUSE_MIN_MS);
+    conn_reduce_window(c);
+    conn_set_deadline(c);
+}
+
+static size_t
+sent_bytes(const struct api_request *request)
+{
+    size_t size_bytes = 0;
+    for (unsigned i = 0; request->send != NULL && i < request->entries; i++)
+        if (request->send[i].publish.body != NULL)
+            size_bytes += request->send[i].publish.body->size;
+    return size_bytes;
+}
+
+void
+conn_reduce_window(struct conn *c)
+{
+    c->window_bytes = WINDOW_MIN_BYTES;
+}
+
+void
+conn_throttle_on_reply(struct conn *c, const struct rpc_msg *rpc)
+{
+    if (rpc->kind == RPC_API_REQUEST) {
+        /* An HTTP connection has one pending request at most, so its window has no effect. */
+        const struct api_request *request =
+            CONTAINER_OF(rpc, const struct api_request, rpc);
+        if (is_rate_error(request->code))
+            pause_input(c, sent_bytes(request));
+        return;
+    }
+    const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
+    if (is_rate_error(r->reply.code))
+        pause_input(c, r->charged_bytes);
+    else
+        c->window_bytes = min_u64(c->window_bytes + r->charged_bytes / GROWTH_DIVISOR,
+                                  LIMIT_PENDING_BYTES);
+}
+
+void
+conn_end_throttle(struct conn *c)
+{
+    c->throttled_until_ms = 0;
+    (void)conn_is_over_limit(c); /* Restores the limits that the protocol sees. */
+    conn_mark_ready(c);
+}
