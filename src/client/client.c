@@ -19,7 +19,8 @@
 #include <unistd.h>
 
 #define LOG_LINE_BYTES 1536
-/* The time within which all nodes are expected to learn of a new queue. */
+/* For this long after the client has declared a queue, it retries a login that fails
+ * with HOLDFAST_NO_SUCH_QUEUE, because some nodes may not know the queue yet. */
 #define PROPAGATION_MS 5000
 
 int

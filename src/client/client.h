@@ -34,8 +34,9 @@ struct holdfast {
      * options. */
     bool has_flags;
 
-    /* The end of the grace period, and the deadline for publishes. Both are CLIENT_NEVER
-     * until holdfast_stop(). */
+    /* The shutdown deadlines. Running handlers must finish by grace_by_ms, and
+     * publishes must be confirmed by close_by_ms. Both are CLIENT_NEVER until
+     * holdfast_stop(). */
     _Atomic uint64_t grace_by_ms;
     _Atomic uint64_t close_by_ms;
     _Atomic size_t consumer_count; /* The consumers that have not been freed yet. */
@@ -45,8 +46,9 @@ struct holdfast {
     /* Broadcast when a message is cancelled. holdfast_sleep() waits for it. */
     pthread_cond_t cancelled;
     struct list publishers; /* One publisher for each queue that has been used. */
-    /* The kept messages of consumers that have ended (struct client_delivery). They
-     * stay valid until the application settles them or closes the client. */
+    /* The messages (struct client_delivery) whose handler returned HOLDFAST_KEEP and
+     * whose consumer has since ended. They stay valid until the application settles
+     * them or closes the client. */
     struct list orphans;
     /* The names that the client has declared recently, each followed by a NUL, and the
      * time of the last declaration. */
@@ -99,8 +101,8 @@ void client_note_declared(struct holdfast *client, const char *name);
 /* Returns true if the client has declared the name so recently that some nodes may not
  * know it yet. name may be NULL. Requires the lock. */
 bool client_has_just_declared(const struct holdfast *client, const char *name);
-/* Writes the members that every login request has. role is NULL for a control
- * connection. */
+/* Writes the JSON members that every login request has. role is "publisher" or
+ * "subscriber", or NULL for a control connection, which belongs to no queue. */
 void client_put_login(struct json_writer *w,
                       const struct client_login *login,
                       const char *role,

@@ -314,8 +314,8 @@ send_ping(struct connection *l, uint64_t now_ms)
     wsclient_ping(l->ws);
 }
 
-/* Returns the time by which the connection must send a frame, so that the server does
- * not end it at the queue's consumer-timeout-secs. */
+/* Returns the time by which the connection must send its next frame. The server
+ * disconnects a consumer that is silent for the queue's consumer-timeout-secs. */
 static uint64_t
 send_by_ms(const struct connection *l)
 {
@@ -396,16 +396,18 @@ is_final(const struct connection *l)
     int code = l->reason.code;
     if (l->is_adopted)
         return true;
-    /* These errors are permanent only for a control connection, such as the initial
-     * check in holdfast_connect(). A certificate that passed that check and fails later
-     * is probably being replaced. */
+    /* The next two errors are permanent only for a control connection, such as the one
+     * with which holdfast_connect() checks the login. Publishers and consumers retry,
+     * because a certificate that passed that check and fails later is probably being
+     * replaced. */
     if (code == HOLDFAST_CERTIFICATE || code == HOLDFAST_INVALID)
         return is_control(l);
     return code != HOLDFAST_CONNECTION && code != HOLDFAST_TOO_LARGE &&
            code != FAILURE_SESSION && !connection_is_retryable(code);
 }
 
-/* Reports a permanent error or an expired outage timeout to the role. */
+/* Notifies the connection's user (its role) of a permanent error, or of an outage that
+ * has exceeded its time limit. */
 static void
 fail(struct connection *l, const struct holdfast_error *reason)
 {

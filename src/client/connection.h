@@ -23,10 +23,12 @@ struct connection;
 
 /* The callbacks of a role. They run on the connection's thread with the lock held. */
 struct connection_role {
-    /* The role name in the login request, or NULL for a control connection. */
+    /* "publisher" or "subscriber", which the login request sends. NULL for a control
+     * connection, which belongs to no queue. */
     const char *name;
-    /* If true, the role ends the connection itself after holdfast_stop(). Otherwise the
-     * connection fails with HOLDFAST_CLOSED at the client's close_by_ms. */
+    /* If true, these callbacks are responsible for ending the connection after
+     * holdfast_stop(). If false, the connection fails with HOLDFAST_CLOSED when the
+     * shutdown deadline client->close_by_ms is reached. */
     bool handles_stop;
     /* Performs the role's scheduled work, even while disconnected. Returns the time by
      * which it must be called again. It is also called after incoming frames,
@@ -64,8 +66,8 @@ struct connection {
     bool is_logged_in;
     bool
         has_tried; /* True after the first attempt to log in has succeeded or failed. */
-    /* The name of the queue. It is NULL for a control connection, and if the URLs select
-     * the queue. */
+    /* The name of the queue. It is NULL for a control connection. It is also NULL if
+     * the path of the client's URLs names the queue. */
     const char *queue;
     pthread_t thread;
     pthread_cond_t changed; /* Application threads wait on this condition. */
@@ -93,9 +95,10 @@ struct connection {
     struct holdfast_error reason; /* The last failure. */
 };
 
-/* Starts the thread. The caller must set client, role and is_needed first. queue is
- * copied and may be NULL. Returns 0, HOLDFAST_INVALID for an invalid queue name, or
- * HOLDFAST_SYSTEM. Do not call connection_join() after a failure. */
+/* Starts the connection's thread. The caller must first set l->client, l->role and
+ * l->is_needed. queue is copied and may be NULL. Returns 0, HOLDFAST_INVALID for an
+ * invalid queue name, or HOLDFAST_SYSTEM. Do not call connection_join() after a
+ * failure. */
 int
 connection_start(struct connection *l, const char *queue, struct holdfast_error *error);
 /* Waits for the thread to end and frees its resources. Call it without the lock. */

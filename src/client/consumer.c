@@ -1,11 +1,13 @@
 /* Maintains a consumer's session (holdfast-protocol(7), "Sessions") on the connection's
- * thread. It receives messages, sends verdicts, adjusts the capacity and cancels
- * handlers. None of this waits for a handler.
+ * thread. That thread receives messages, sends verdicts (acks and nacks), adjusts the
+ * capacity (the limit of in-flight messages) and cancels handlers. It never waits for a
+ * handler.
  *
  * A consumer finishes in these steps:
  *
  * 1. It lowers its capacity to 0, and returns the messages that no handler has started.
- * 2. It waits for the running handlers and the kept messages.
+ * 2. It waits for the running handlers, and for the application to settle the
+ *    messages for which a handler returned HOLDFAST_KEEP.
  * 3. If it was stopped and the grace period ends first, it cancels the remaining
  *    messages and requeues them.
  * 4. It sends the logout immediately after the last verdict. */
@@ -34,7 +36,8 @@ is_copy(const struct holdfast_consumer *c)
     return c->connection.client->options.is_copy;
 }
 
-/* Returns the end of the grace period, or CLIENT_NEVER if nothing has stopped c. */
+/* Returns the time by which the handlers must finish, or CLIENT_NEVER if neither the
+ * consumer nor its client has been stopped. */
 static uint64_t
 stop_by_ms(const struct holdfast_consumer *c)
 {
@@ -84,9 +87,10 @@ is_all_confirmed(const struct holdfast_consumer *c)
 
 /* --- Slots --- */
 
-/* Returns the number of slots that the application does not occupy. A cancelled handler
- * may hang, so it occupies a full batch. If all handlers are cancelled, no thread can
- * be expected to start prefetched messages. */
+/* Returns how many more messages the consumer can accept, in addition to those that the
+ * application has. A cancelled handler may hang and block its thread, so it counts as
+ * batch_size messages. If all handlers are cancelled, the prefetch slots are omitted,
+ * because no thread may become free to process them. */
 static uint64_t
 free_slots(const struct holdfast_consumer *c)
 {
@@ -101,12 +105,14 @@ free_slots(const struct holdfast_consumer *c)
 uint64_t
 consumer_startable(const struct holdfast_consumer *c)
 {
-    /* Copy mode cannot return messages, so it still handles those that have arrived. */
+    /* In copy mode (broadcast without storage), messages cannot be requeued. A
+     * finishing consumer therefore still handles those that have arrived. */
     return is_finishing(c) && !is_copy(c) ? 0 : free_slots(c);
 }
 
-/* Returns the capacity to offer. The server counts the application's unsettled messages
- * against it. */
+/* Returns the limit of in-flight messages to request from the server. The messages that
+ * the application has not settled are still in flight, so they are added to the free
+ * slots. */
 static uint64_t
 wanted_capacity(const struct holdfast_consumer *c)
 {
@@ -115,7 +121,8 @@ wanted_capacity(const struct holdfast_consumer *c)
     return free_slots(c) + c->unacked_set.count[UNACKED_HANDLING];
 }
 
-/* Pauses reading while no slot is free. Copy mode has no other flow control. */
+/* Pauses reading from the socket while the consumer cannot accept another message. This
+ * is the only flow control in copy mode, which has no acks. */
 static void
 limit_copy_input(struct holdfast_consumer *c)
 {
@@ -125,15 +132,17 @@ limit_copy_input(struct holdfast_consumer *c)
         unacked_set_forget_all(&c->unacked_set, UNACKED_WAITING);
     l->is_full = c->unacked_set.count[UNACKED_WAITING] >= MAX(free_slots(c), 1);
     if (was_full && !l->is_full)
-        connection_wake(l); /* Input may be in buffers that poll() does not report. */
+        /* poll() cannot detect input that is already buffered in user space. */
+        connection_wake(l);
 }
 
-/* Returns the newest messages to the queue until each waiting message has a free slot.
+/* Requeues the messages that have arrived but have no free slot, newest first.
  *
- * The server delivers too many if it learns of a lower capacity late, or if it removed
- * one of the application's messages during an outage. In the second case it would
- * deliver the returned message again immediately. The consumer therefore offers a
- * capacity of 0 until it has a free slot. */
+ * The server delivers too many messages if a request to lower the capacity is still in
+ * transit. It also does so if, during an outage, it removed a message that a handler
+ * still has. In that case the server considers the slot free, and would redeliver a
+ * requeued message immediately. The consumer therefore requests a capacity of 0 until
+ * it has a free slot. */
 static void
 return_excess(struct holdfast_consumer *c)
 {
@@ -150,7 +159,8 @@ return_excess(struct holdfast_consumer *c)
 
 /* --- Settling and cancelling --- */
 
-/* Separates d from its protocol state and returns that state, or NULL. */
+/* Unlinks d from its entry in the set of unacked messages, and returns that entry.
+ * Returns NULL if the message was already settled or cancelled. */
 static struct unacked *
 detach(struct client_delivery *d)
 {
@@ -208,8 +218,8 @@ cancel_all(struct holdfast_consumer *c, enum holdfast_cancellation cause)
         cancel(c, delivery_of_node(node), cause);
 }
 
-/* Cancels the application's messages and requeues those that are unsettled. Returns the
- * number of requeued messages. */
+/* Cancels all messages that were passed to handlers, and requeues those that are not
+ * settled yet. Returns the number of requeued messages. */
 static size_t
 requeue_all(struct holdfast_consumer *c)
 {
@@ -221,7 +231,7 @@ requeue_all(struct holdfast_consumer *c)
 }
 
 /* Returns the oldest delivery that is not cancelled, or NULL. All deliveries have the
- * same timeout, so it has the earliest deadline. */
+ * same timeout, so the oldest one expires first. */
 static struct client_delivery *
 oldest_active(const struct holdfast_consumer *c)
 {
@@ -237,8 +247,8 @@ static uint64_t
 expire_handlers(struct holdfast_consumer *c, uint64_t now_ms)
 {
     struct client_delivery *d;
-    /* Each iteration cancels one delivery. It searches from the start of the list,
-     * because logging releases the lock. */
+    /* Each iteration cancels one delivery. The search restarts at the head of the list,
+     * because the list can change while connection_log() releases the lock. */
     while ((d = oldest_active(c)) != NULL && now_ms >= d->deadline_ms) {
         struct nack_details details = {.has_delay = false};
         bool is_unsettled = d->unacked != NULL;
@@ -432,7 +442,8 @@ tick_cb(struct connection *l, uint64_t now_ms)
         end_grace_period(c, now_ms, stop_ms);
     }
     if (is_finishing(c) && !has_work(c))
-        (void)requeue_all(c); /* Only the option requeues_kept leaves any messages. */
+        /* Unsettled messages remain here only if the option requeues_kept is set. */
+        (void)requeue_all(c);
     /* Do not reconnect only to log out. */
     if (is_finishing(c) && is_all_confirmed(c) && (l->ws == NULL || is_copy(c)))
         end_consumer(c, HOLDFAST_CANCEL_SHUTDOWN);
@@ -472,14 +483,15 @@ feed_cb(struct connection *l)
     struct holdfast_consumer *c = consumer_of(l);
     if (is_copy(c) || c->is_catching_up || c->has_logged_out)
         return;
-    /* Send the capacity first. Otherwise a verdict could trigger a delivery for a slot
-     * that is not free. */
+    /* Send the capacity first. Otherwise the server could respond to an ack or nack
+     * with a new message for which the consumer has no free slot. */
     if (c->capacity != wanted_capacity(c))
         send_capacity(c);
     while (c->unacked_set.count[UNACKED_SETTLED] > 0)
         send_verdict(c, unacked_set_first(&c->unacked_set, UNACKED_SETTLED));
-    /* Messages can arrive until the server has confirmed the capacity of 0. They must
-     * be returned before the logout, which would count them as delivered. */
+    /* Messages can arrive until the server has confirmed the capacity of 0. They are
+     * returned as unseen first, because a logout would increase the delivery counts of
+     * all in-flight messages. */
     if (is_finishing(c) && c->capacity == 0 && c->capacity_requests == 0 &&
         c->unacked_set.count[UNACKED_HANDLING] == 0 && !has_work(c))
         send_logout(c);
@@ -530,8 +542,9 @@ handle_delivery(struct holdfast_consumer *c, const struct fields *frame)
     return c->unacked_set.count[UNACKED_WAITING] <= 2 * LIMIT_CAPACITY;
 }
 
-/* Handles a frame that may be a revocation. A verdict that is already queued is still
- * sent, and fails harmlessly. */
+/* Handles a revocation, with which the server takes back an in-flight message, and
+ * ignores any other frame. If an ack or nack for the message is already queued, it is
+ * still sent, and the resulting error is ignored. */
 static void
 handle_revocation(struct holdfast_consumer *c, const struct fields *frame)
 {

@@ -3,9 +3,9 @@
  * threads. They exchange messages through the set in unacked.h.
  *
  * A consumer has a fixed number of slots. A message occupies a slot from its arrival
- * until the application releases it, even if it was cancelled or settled before then.
- * The capacity that the consumer offers to the server never includes a slot that such a
- * message still occupies, so a consumer whose handlers hang receives no messages.
+ * until its handler has returned and the application has settled it. Cancelling the
+ * message does not free the slot. The consumer asks the server for new messages only
+ * for its free slots, so a consumer whose handlers all hang receives no messages.
  *
  * All functions require the client's lock. */
 #ifndef HF_CLIENT_CONSUMER_H
@@ -27,8 +27,9 @@ struct holdfast_consumer {
     pthread_cond_t work;    /* Idle handler threads wait for this condition. */
     struct list deliveries; /* The application's messages, oldest first. */
     size_t delivery_count;
-    /* The number of running handlers that have a cancelled message, and the number of
-     * slots by which their batches are smaller than batch_size. */
+    /* cancelled_calls counts the running handlers that have a cancelled message.
+     * unused_batch_slots is the sum of batch_size minus the actual batch size over
+     * those handlers. */
     size_t cancelled_calls;
     size_t unused_batch_slots;
     uint64_t started; /* The number of messages that have been passed to handlers. */
@@ -36,7 +37,7 @@ struct holdfast_consumer {
     /* The end of the grace period after holdfast_consumer_stop(), or CLIENT_NEVER. */
     uint64_t stop_by_ms;
     bool has_idled_out;
-    /* True from a delivery that found no free slot until a slot is free again. */
+    /* Set when a message arrives while no slot is free. Cleared when a slot is free. */
     bool is_overfull;
 
     /* The state of the session. */
@@ -57,8 +58,9 @@ extern const struct connection_role CONSUMER_ROLE;
 
 /* Returns the number of messages that may be passed to handlers now. */
 uint64_t consumer_startable(const struct holdfast_consumer *c);
-/* Queues a request that settles the message of d, unless the message was already
- * settled or cancelled. details may be NULL. The caller must wake the connection. */
+/* Queues the ack or nack for the delivery d, unless the message was already settled or
+ * cancelled. details may be NULL. The caller must call connection_wake() so that the
+ * request is sent. */
 void consumer_settle(struct holdfast_consumer *c,
                      struct client_delivery *d,
                      enum unacked_verdict verdict,

@@ -21,7 +21,9 @@ struct control {
     struct slice request; /* Empty if the login is the only request. */
     bool is_sent;
     uint64_t deadline_ms;
-    struct bytes differences; /* The JSON object of that name in the reply, or empty. */
+    /* The settings in which an existing object differs from the declaration, as a JSON
+     * object. Empty if the reply reports none. */
+    struct bytes differences;
     struct holdfast_error error;
 };
 
@@ -38,8 +40,9 @@ fail_cb(struct connection *l, const struct holdfast_error *reason)
     l->is_over = true;
 }
 
-/* Enforces the deadline while connected. Otherwise the connection enforces it, because
- * it can report why the attempts to connect have failed. */
+/* Fails the request if its deadline passes while the socket is open. While there is no
+ * socket, connection.c enforces the timeout instead, because its error can state why
+ * connecting has failed. */
 static uint64_t
 tick_cb(struct connection *l, uint64_t now_ms)
 {
@@ -94,7 +97,8 @@ lost_cb(struct connection *l, uint16_t close_code)
     control_of(l)->is_sent = false;
 }
 
-/* Sends c->request and waits for the outcome. The caller frees c->differences. */
+/* Opens a control connection, sends c->request and waits for the reply. Returns 0 or an
+ * error code. The caller frees c->differences. */
 static int
 execute(struct holdfast *client, struct control *c)
 {
@@ -129,8 +133,9 @@ control_check_login(struct holdfast *client, struct holdfast_error *error)
     return code != 0 ? client_fail(error, code, "%s", c.error.reason) : 0;
 }
 
-/* Writes one "NAME=VALUE" of `size` bytes as a JSON member. A value that consists of
- * digits becomes a number. Returns false if the text has another form. */
+/* Writes a setting as a JSON member. text has `size` bytes and the form "NAME=VALUE". A
+ * value that consists of digits becomes a number. Returns false if the text has another
+ * form. */
 static bool
 put_setting(struct json_writer *w, const char *text, size_t size)
 {
@@ -201,7 +206,8 @@ make_declaration(const char *noun,
     return code;
 }
 
-/* Declares a queue, a topic or a subscription. The first two use only s->settings. */
+/* Declares a queue, a topic or a subscription. For a queue or a topic, only the field
+ * `settings` of s is set. */
 static int
 declare(struct holdfast *client,
         const char *noun,

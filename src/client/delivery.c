@@ -1,5 +1,5 @@
-/* Decodes delivered messages, and implements the public functions that need only the
- * message. */
+/* Decodes delivered messages, and implements the public functions that work on a
+ * message without its consumer, such as holdfast_retry(). */
 #include "client/delivery.h"
 
 #include "base/json_walk.h"
@@ -138,7 +138,8 @@ client_delivery_begin(struct client_delivery *d)
     return is_valid;
 }
 
-/* Returns a description of the failure, or NULL if the message was acknowledged. */
+/* Returns the reason why processing the message failed, or NULL if the message was
+ * acknowledged. */
 static const char *
 describe_failure(const struct client_delivery *d)
 {
@@ -160,8 +161,8 @@ client_delivery_finish(struct client_delivery *d)
 {
     const struct holdfast_options *o = &d->client->options;
     const char *failure = describe_failure(d);
-    /* The consumer has already logged the cause of a cancellation. A retry after a
-     * chosen delay is a normal result, and is not logged. */
+    /* Two outcomes are not logged here. consumer.c has already logged a cancellation,
+     * and holdfast_retry_after() is a deliberate delay instead of a failure. */
     if (d->verdict == HOLDFAST_RETRY && !d->is_verdict_late && !d->details.has_delay)
         client_log(d->client, HOLDFAST_ERROR,
                    "%s: the handler failed on delivery %u of message %s: %s", d->queue,
@@ -239,7 +240,7 @@ holdfast_sleep(const struct holdfast_message *message, uint32_t duration_ms)
     client_lock(d->client);
     while (d->cancellation == HOLDFAST_NOT_CANCELLED &&
            client_wait(d->client, &d->client->cancelled, deadline_ms))
-        ; /* Another message was cancelled. The deadline bounds the loop. */
+        ; /* Any cancellation wakes this thread. deadline_ms bounds the loop. */
     client_unlock(d->client);
     return d->cancellation;
 }

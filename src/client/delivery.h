@@ -38,7 +38,7 @@ struct client_delivery {
     struct unacked *unacked;
     struct handler_call *call; /* NULL after the handler has returned. */
     uint64_t deadline_ms;      /* The end of the handler timeout, or CLIENT_NEVER. */
-    /* HOLDFAST_KEEP until the application has settled the message. */
+    /* The application's verdict, or HOLDFAST_KEEP if it has not given one yet. */
     enum holdfast_verdict verdict;
     bool is_verdict_late; /* True if the message was cancelled before its verdict. */
 };
@@ -57,15 +57,15 @@ delivery_of_message(const struct holdfast_message *message)
     return CONTAINER_OF(message, struct client_delivery, message);
 }
 
-/* Creates the delivery of x, and takes ownership of its frame. queue may be NULL.
- * Requires the lock. */
+/* Creates the delivery for the received message x, and takes ownership of x->frame.
+ * queue may be NULL. Requires the lock. */
 struct client_delivery *
 client_delivery_new(struct holdfast *client, const char *queue, struct unacked *x);
-/* Decodes the frame into d->message and begins the span. Returns false if the body is
- * invalid. Call it without the lock. */
+/* Decodes d->frame into d->message and begins the tracing span. Returns false if the
+ * body is invalid. Call it without the lock. */
 bool client_delivery_begin(struct client_delivery *d) MUST_USE;
-/* Logs a failure, ends the span and frees the delivery. No other thread may still be
- * able to reach d. Call it without the lock. */
+/* Logs the handler's failure, if any, ends the tracing span and frees the delivery. No
+ * other thread may still be able to reach d. Call it without the lock. */
 void client_delivery_finish(struct client_delivery *d);
 
 #endif

@@ -41,7 +41,8 @@ settle(struct client_delivery *d, enum holdfast_verdict verdict)
                     &d->details);
 }
 
-/* Frees the slot of d. The caller must then call client_delivery_finish() without the lock. */
+/* Removes d from its list, which lets the consumer accept another message. The caller
+ * must then call client_delivery_finish() without the lock. */
 static void
 release(struct client_delivery *d)
 {
@@ -101,7 +102,8 @@ await_batch(struct holdfast_consumer *c)
     return 0;
 }
 
-/* Turns the oldest `count` waiting messages into the deliveries of a new call. */
+/* Prepares a call of the handler. Creates a delivery in t->deliveries for each of the
+ * `count` oldest waiting messages. */
 static void
 begin_call(struct handler_thread *t, size_t count)
 {
@@ -125,7 +127,8 @@ begin_call(struct handler_thread *t, size_t count)
     c->started += count;
     if (c->unacked_set.count[UNACKED_WAITING] > 0)
         (void)pthread_cond_signal(&c->work);
-    /* The connection's thread must set its timer, or lower the capacity. */
+    /* Wake the connection's thread so that it schedules the handler timeout, or stops
+     * further deliveries because max_messages is reached. */
     if (timeout_ms != 0 || c->started == c->options.max_messages)
         connection_wake(&c->connection);
 }
@@ -174,8 +177,9 @@ settle_rest(struct handler_thread *t, enum holdfast_verdict verdict)
     }
 }
 
-/* Ends a call and frees the slots of its settled messages. Moves those messages to the
- * start of t->deliveries, and returns their number. */
+/* Applies the verdict that the handler has returned, and releases the settled messages.
+ * Moves those messages to the start of t->deliveries so that the caller can free them,
+ * and returns their number. */
 static size_t
 end_call(struct handler_thread *t, enum holdfast_verdict verdict)
 {
@@ -284,8 +288,8 @@ start_threads(struct holdfast_consumer *c, size_t count)
     }
 }
 
-/* Creates a consumer and starts its threads. If uses_caller is true, it starts one
- * handler thread fewer than the concurrency. */
+/* Creates a consumer and starts its threads. If uses_caller is true, the calling thread
+ * will also run handlers, so one thread fewer is started. */
 static int
 start(struct holdfast *client,
       const char *queue,
@@ -346,8 +350,8 @@ holdfast_consumer_start(struct holdfast *client,
     while (!c->connection.has_tried && !c->connection.is_over)
         (void)connection_await(&c->connection, CLIENT_NEVER);
     bool has_failed = c->error.code != 0;
-    /* The application may not wait for the consumer for a long time, so a later failure
-     * must be logged. */
+    /* Log any later failure, because the application would otherwise learn of it only
+     * when it calls holdfast_consumer_wait(). */
     c->connection.logs_failure = !has_failed;
     client_unlock(client);
     if (has_failed)

@@ -24,12 +24,14 @@ enum holdfast_code {
     HOLDFAST_WRONG_LOGIN = 107, /* The access key is unknown, wrong or expired. */
     HOLDFAST_QUEUE_FULL = 210,
     HOLDFAST_QUEUE_MEMORY_FULL = 211,
-    /* A consumer has more slots than the queue's max-subscriber-capacity. */
+    /* A consumer's concurrency * batch_size + prefetch exceeds 1024 or the queue's
+     * max-subscriber-capacity. */
     HOLDFAST_TOO_MANY_SLOTS = 300,
     HOLDFAST_NO_SUCH_QUEUE = 600,
     HOLDFAST_TOO_LARGE = 605,
     HOLDFAST_NOT_PERMITTED = 660, /* The access key lacks a permission. */
-    /* The access key has exceeded the quota with the same name, such as max-queues. */
+    /* The access key has exceeded a quota. Each code is named after its quota. For
+     * example, HOLDFAST_QUOTA_QUEUES refers to max-queues. */
     HOLDFAST_QUOTA_CONNECTIONS = 670,
     HOLDFAST_QUOTA_QUEUES = 673,
     HOLDFAST_QUOTA_STORED_BYTES = 674,
@@ -128,7 +130,8 @@ struct holdfast_options {
     uint32_t answer_timeout_ms;
     /* The time that running handlers get to finish after a stop. Default: 20 s. */
     uint32_t grace_ms;
-    /* The further time for the confirmation of acks and publishes. Default: 10 s. */
+    /* The time that a shutdown waits for unconfirmed acks and publishes, in addition to
+     * grace_ms. Default: 10 s. */
     uint32_t close_timeout_ms;
     /* The ping interval. Three silent intervals end the connection. Default: 2 s. */
     uint32_t heartbeat_ms;
@@ -187,8 +190,8 @@ int holdfast_declare_subscription(struct holdfast *client,
 /* --- Publishing --- */
 
 #define HOLDFAST_ID_SIZE 37 /* Includes the terminating NUL. */
-/* Sets durability or delay_secs to 0. A plain 0 in those fields selects the queue's
- * default. */
+/* Use this constant to publish with a durability or delay_secs of 0. A plain 0 in those
+ * fields selects the queue's default. */
 #define HOLDFAST_ZERO    (-1)
 
 struct holdfast_attribute {
@@ -219,7 +222,8 @@ struct holdfast_publication {
     /* kind and subject are labels that a topic's subscriptions can filter on. */
     const char *kind;
     const char *subject;
-    /* The W3C trace context, which is sent in attributes of the same names. */
+    /* The W3C trace context, which is sent in the message attributes "traceparent" and
+     * "tracestate". */
     const char *traceparent;
     const char *tracestate;
     const struct holdfast_attribute *attributes;
@@ -310,8 +314,9 @@ enum holdfast_verdict {
     HOLDFAST_ACK,    /* The message was processed, and the queue deletes it. */
     HOLDFAST_RETRY,  /* The message is delivered again after the queue's backoff. */
     HOLDFAST_REJECT, /* The message becomes a dead letter. */
-    /* The application calls holdfast_settle() later. Until then, the message stays
-     * valid and in flight, and occupies one of the consumer's slots. */
+    /* The handler defers its verdict, and the application must call holdfast_settle()
+     * later. Until then, the message stays valid and in flight, and counts towards the
+     * consumer's limit of messages. */
     HOLDFAST_KEEP,
 };
 
@@ -319,8 +324,9 @@ enum holdfast_verdict {
 typedef enum holdfast_verdict holdfast_handler_cb(struct holdfast_message *message,
                                                   void *context);
 /* Processes one or more messages. The verdict applies to all messages that the handler
- * has not passed to holdfast_settle(). A reason or delay that was stored in one of
- * those messages also applies to the ones that have none. */
+ * has not passed to holdfast_settle(). If the handler has given one of those messages a
+ * reason or delay, for example with holdfast_retry(), the others use it too unless they
+ * have their own. */
 typedef enum holdfast_verdict holdfast_batch_handler_cb(
     struct holdfast_message *const *messages, size_t count, void *context);
 
@@ -371,8 +377,9 @@ enum holdfast_cancellation holdfast_sleep(const struct holdfast_message *message
 
 struct holdfast_consumer;
 
-/* Set either handler or batch_handler. The consumer has concurrency * batch_size +
- * prefetch slots for messages, and that number must not exceed 1024. */
+/* Set either handler or batch_handler. The consumer has at most concurrency *
+ * batch_size + prefetch messages at a time, which is its number of slots. That number
+ * must not exceed 1024. */
 struct holdfast_consume_options {
     holdfast_handler_cb *handler;
     holdfast_batch_handler_cb *batch_handler;
@@ -392,8 +399,8 @@ struct holdfast_consume_options {
     uint64_t max_messages; /* Finish after this many messages. Default: no limit. */
     /* Finish if the consumer has been idle for this long. Default: never. */
     uint32_t idle_timeout_ms;
-    /* If true, the consumer does not wait for kept messages when it finishes, but
-     * requeues them immediately. */
+    /* If true, a finishing consumer requeues the unsettled messages for which a handler
+     * returned HOLDFAST_KEEP. If false, it waits until they are settled. */
     bool requeues_kept;
 };
 

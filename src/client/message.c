@@ -82,8 +82,8 @@ put_body(struct json_writer *w, struct slice body, bool is_binary)
     bytes_fini(&encoded);
 }
 
-/* Writes the attributes. One that the library sets replaces the application's attribute
- * of the same name. */
+/* Writes the attributes. If the library and the application set the same attribute, the
+ * library's value is used. */
 static void
 put_attributes(struct json_writer *w, const struct holdfast_publication *m)
 {

@@ -5,7 +5,8 @@
 #include "base/json.h"
 #include "client/holdfast.h"
 
-#define MESSAGE_TYPE_BINARY 2 /* The value of the member "type" for a base64 body. */
+/* A frame has this value in its JSON member "type" if its body is base64. */
+#define MESSAGE_TYPE_BINARY 2
 
 /* The attributes that the library sets and interprets. */
 #define MESSAGE_TRACEPARENT  "traceparent"

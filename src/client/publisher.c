@@ -301,10 +301,11 @@ refuse_from_size(struct publisher *p, struct list *list, size_t size_bytes)
     }
 }
 
-/* Handles a close for an oversized frame, which is how copy mode enforces its size
- * limit. Fails all pending publishes that are at least as large as the largest
- * unconfirmed publish that was sent. The server does not identify the oversized publish
- * or reply to the earlier ones, but the largest must have exceeded the limit. */
+/* Fails the oversized publishes after the server has closed the connection because a
+ * frame was too large. The server enforces the size limit of copy mode (broadcast
+ * without storage) in this way. It does not identify the frame, but the largest publish
+ * in `sent` must have exceeded the limit. All pending publishes of at least that size
+ * therefore fail. */
 static void
 refuse_longest(struct publisher *p)
 {
@@ -416,8 +417,9 @@ get_publisher(struct holdfast *client,
     return code;
 }
 
-/* Returns true on the thread of any publisher, which could deadlock if it waited for a
- * publish. Requires the lock. */
+/* Returns true if the caller runs on the connection thread of any publisher. Such a
+ * thread processes confirmations, so it could deadlock if it waited for a publish.
+ * Requires the lock. */
 static bool
 is_in_callback(struct holdfast *client)
 {
@@ -490,7 +492,8 @@ encode(const struct publisher *p,
         o->begin_span(&x->span, o->context);
     m.traceparent = x->span.traceparent;
     m.tracestate = x->span.tracestate;
-    /* The caller's strings may no longer exist when the span ends. */
+    /* Remove the span's pointers to the caller's strings, which may be freed before the
+     * span ends. */
     if (x->span.traceparent == message->traceparent)
         x->span.traceparent = NULL;
     if (x->span.tracestate == message->tracestate)
@@ -555,8 +558,8 @@ outcome_cb(const struct holdfast_publish_result *result,
     client_unlock(client);
 }
 
-/* Waits for all outcomes, and returns the first error. p may be NULL if none is
- * pending. */
+/* Waits for all outcomes, and returns the first error. p may be NULL if w->pending is
+ * 0. */
 static int
 await_outcomes(struct publisher *p,
                const struct waiter *w,
@@ -651,7 +654,8 @@ publisher_log_in(struct holdfast *client,
 void
 publisher_close_all(struct holdfast *client)
 {
-    /* All consumers have ended, so the rest of their grace period is not needed. */
+    /* Start the close timeout now. All consumers have ended, so publishes do not need
+     * to wait for the rest of the handlers' grace period. */
     uint64_t deadline_ms = now_monotonic_ms() + client->options.close_timeout_ms;
     client_lock(client);
     if (deadline_ms < client->close_by_ms)

@@ -126,8 +126,9 @@ unacked_set_forget_all(struct unacked_set *h, enum unacked_state state)
         unacked_set_forget(h, CONTAINER_OF(node, struct unacked, in_state));
 }
 
-/* Returns true if x is a new delivery of the message `known`, which the consumer has
- * returned to the queue. Returning a message as unseen does not increase its count. */
+/* Returns true if x is a redelivery that the nack of `known` has caused, and false if
+ * the server has only resent `known` after a reconnect. A redelivery has a higher
+ * delivery count, except after VERDICT_UNSEEN, which leaves the count unchanged. */
 static bool
 is_next_attempt(const struct unacked *known, const struct unacked *x)
 {
@@ -145,8 +146,8 @@ unacked_set_add(struct unacked_set *h, const struct fields *frame, uint64_t now_
     if (known == NULL) {
         insert(h, x);
     } else if (known->state == UNACKED_SETTLED && is_next_attempt(known, x)) {
-        /* Discard the verdict, because resending it would apply it to this new
-         * delivery. */
+        /* The server has already applied the nack of `known`. Discard that nack,
+         * because sending it again would settle the new delivery. */
         unacked_set_forget(h, known);
         insert(h, x);
     } else if (known->state == UNACKED_SENT) {

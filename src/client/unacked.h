@@ -1,6 +1,7 @@
 /* Tracks a consumer's messages from their arrival until the queue confirms their
- * verdicts. It distinguishes a message that is resent after a resume from a new
- * delivery of that message. It uses no clock, lock or socket.
+ * verdicts (acks and nacks). When a session is resumed after a reconnect, the server
+ * resends its in-flight messages. This module distinguishes those duplicates from new
+ * deliveries. It uses no clock, lock or socket.
  *
  *   WAITING ──► HANDLING ──► SETTLED ──sent──► SENT ──reply──► freed
  *      │                      ▲  ▲               │
@@ -47,7 +48,8 @@ struct unacked {
     struct tree_node by_id;
     enum unacked_state state;
     char id[HOLDFAST_ID_SIZE];
-    /* The delivery frame. It is NULL after the start of the handler, which takes it. */
+    /* The JSON text that the server sent. client_delivery_new() takes ownership of it
+     * and sets this field to NULL. */
     char *frame;
     uint64_t deliveries;
     uint64_t arrived_ms;

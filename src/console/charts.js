@@ -5,7 +5,8 @@ import uPlot from "./uPlot.esm.js";
 
 const HEIGHT = 150;
 const MIN_SPAN = 5 * MINUTE;
-const MIN_SPARKLINE_SCALE = 20; // in messages, so that a few messages in flight do not look like a backlog
+// The y axis reaches at least this many messages, so that a few messages do not look like a backlog.
+const MIN_SPARKLINE_SCALE = 20;
 const COMPACT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 
 export const axis = (...labels) =>
@@ -36,9 +37,9 @@ export function bar(share, severity = "") {
   );
 }
 
-/** Returns a small chart of a queue's depth history. Steps that were not measured are skipped. */
+/** Returns a small chart of a queue's depth history. Intervals without a measurement are skipped. */
 export function sparkline(history) {
-  // A short history uses the full width.
+  // Omit the time before the first measurement, so that a short history is stretched to the chart's width.
   const firstMeasured = history.depth.findIndex((value) => value !== null);
   const depth = history.depth.slice(Math.min(firstMeasured, history.depth.length - MIN_SPAN / history.step_ms));
   const top = Math.max(...depth, MIN_SPARKLINE_SCALE);
@@ -69,7 +70,10 @@ class TimeChart extends HTMLElement {
   #caption = h("div.caption");
   #resizes = new ResizeObserver(() => this.#plot?.setSize({ width: this.clientWidth, height: HEIGHT }));
 
-  /** source() returns the argument of timeChart(). It is a function because dom.js assigns only functions as properties. */
+  /**
+   * Updates the chart. source is a function that returns the argument of timeChart(). The data is wrapped in a function
+   * because dom.js sets functions as properties, but converts other values to attributes.
+   */
   set source(source) {
     if (!source) return;
     this.#chart = source();

@@ -26,7 +26,10 @@ function remember(credentials) {
   sessionStorage.setItem(MASKED_KEY, toHex(mask(bytes, pad)));
 }
 
-/** Returns the credentials from before a reload, or null. A duplicated tab has the masked copy without its pad. */
+/**
+ * Returns the credentials from before a reload, or null. Also returns null in a duplicated tab, which inherits session
+ * storage but not the pad in window.name.
+ */
 function recall() {
   try {
     const bytes = mask(fromHex(sessionStorage.getItem(MASKED_KEY) ?? ""), fromHex(window.name));

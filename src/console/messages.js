@@ -38,7 +38,7 @@ const published = ({ received_ms: time }) => (now() - time < DAY ? clock(time) :
 const isHoveredOrFocused = () => document.querySelector("#messages tbody:is(:hover, :focus-within)") !== null;
 
 export function messageList(name) {
-  // The query is { state, match, group, starts }. group optionally selects the dead letters with one reason, and starts
+  // The query is { state, match, group, starts }. `group` optionally selects the dead letters with one reason. `starts`
   // holds the "after" cursor of every page except the first.
   let query = null;
   let page = null;

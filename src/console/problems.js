@@ -11,7 +11,7 @@ import { isRetrying } from "./tasks.js";
 const MAX_GROUPS = 6;
 const MAX_NAMES = 4;
 
-/** The titles of the kinds whose names do not explain themselves. */
+/** The titles of the problem kinds whose names do not explain themselves. */
 const TITLES = {
   archive: "Archive incomplete",
   backlog: "Old backlog",
@@ -23,7 +23,7 @@ const TITLES = {
   missed: "Messages missed",
 };
 
-/** The field of a queue, and its label, that follows the queue's name in a group. */
+/** Maps a problem kind to the [field, label] of the count that is shown after the name of an affected queue. */
 const FIGURES = {
   backlog: ["waiting", "ready"],
   "dead-letters": ["dead", "dead"],
@@ -40,7 +40,7 @@ const age = ({ since_ms }) => duration(now() - since_ms);
 const generalStep = ({ next, queue }) => (queue ? next.replaceAll(` ${queue}`, "") : next);
 const isSameAdvice = (a, b) => a.cause === b.cause && generalStep(a) === generalStep(b);
 
-/** Returns a problem's cause and next step. The server quotes the commands in the next step, which are shown as code. */
+/** Returns a problem's cause and next step. Commands, which the server encloses in quotes, are shown as code. */
 export const advice = ({ cause, next }) => [
   `${cause} `,
   next.split(/'(holdfastctl [^']+)'/).map((part, index) => (index % 2 === 1 ? h("code", part) : part)),
@@ -109,7 +109,7 @@ function groupDetails(group, overview) {
   return h("ul.members", group.map(item));
 }
 
-/** Returns the number that shows the size of a queue's problem, or null if the kind has no such number. */
+/** Returns the count to show after an affected queue's name, such as "(12 dead)", or null if there is none. */
 function figure({ kind, queue }, { queues }) {
   const row = queues.find((candidate) => candidate.queue === queue);
   const [field, label] = FIGURES[kind] ?? [];

@@ -30,7 +30,7 @@ function busiestKeys(keys) {
 
 const messageCount = (queue) => queue.waiting + queue.in_flight + queue.retrying + queue.delayed + queue.dead;
 
-/** Returns true if the queue has no consumer and has had no message for as long as its history reaches. */
+/** Returns true if the queue has no consumer and was empty throughout its recorded history. */
 const isUnused = (queue) =>
   messageCount(queue) + queue.session_count + queue.polls === 0 &&
   ![...queue.history.in, ...queue.depth_history.depth, ...queue.depth_history.dead].some(Boolean);
@@ -56,8 +56,9 @@ function purgeHandler({ queue, paged_messages }) {
   return action(async () => {
     const { purged: total } = await runCommand("msg/purge", { queue, "dry-run": true });
     if (total === 0) return showToast("There are no ready, retrying or delayed messages to delete.");
-    // A count protects messages that arrive after the dialog has opened. With a count, however, the server must read
-    // every paged-out message instead of deleting whole files.
+    // Limit the purge to the current number of messages, so that it spares those that arrive while the dialog is open.
+    // Omit the limit if messages are paged out to disk, because the server would have to read each of them instead of
+    // deleting whole files.
     const limit = paged_messages > 0 ? undefined : total;
     confirmAction({
       title: `Delete ${count(total, "message")} from ${queue}?`,

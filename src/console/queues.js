@@ -34,7 +34,7 @@ function consumerCount({ consumers, polls, waiting, in_flight }) {
   return consumers + polls + in_flight === 0 && waiting > 0 ? h("span.warn", "0") : amount(consumers + polls);
 }
 
-// The overview omits the columns that have isDetail.
+// The columns of the queue table. Those with isDetail set are omitted on the overview screen.
 const COLUMNS = [
   { title: "Queue", field: "queue", kind: "name", cell: nameCell },
   { title: "Ready", field: "waiting", kind: "n", cell: (queue) => amount(queue.waiting) },

@@ -122,7 +122,7 @@ const amqpEnvironment = (target) =>
 
 const WEBSOCKET = { "websocket-listen": "wss" };
 
-/** `listeners` maps the listeners that a client can use, best first, to their URL schemes. */
+/** `listeners` has the server listeners that a client can use, in order of preference, each with its URL scheme. */
 const CLIENTS = {
   Python: { needs: "the holdfast package for Python", listeners: WEBSOCKET, setup: environment, code: python },
   JavaScript: { needs: "the holdfast package for Node.js", listeners: WEBSOCKET, setup: environment, code: javascript },

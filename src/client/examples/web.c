@@ -15,7 +15,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* This limit is below the default max_pending, so a publish never blocks the loop. */
+/* The limit of unconfirmed publishes. It is below the default of the client option
+ * max_pending, at which publishing would block the event loop. */
 #define PENDING_MAX 500
 
 static struct holdfast *client;
@@ -65,7 +66,7 @@ handle_request(struct evhttp_request *request, void *context)
     const struct holdfast_publication message = {
         .body = evbuffer_pullup(body, -1),
         .size = evbuffer_get_length(body),
-        /* If the caller repeats a request with the same key, it is stored once. */
+        /* Requests with the same Idempotency-Key header create only one message. */
         .dedupid = evhttp_find_header(headers, "Idempotency-Key"),
         .traceparent = evhttp_find_header(headers, "traceparent"),
         .timeout_ms = 10000,

@@ -18,7 +18,8 @@ import (
 
 const (
 	maxIdleIntervals = 3
-	maxFrameBytes    = 16 << 20 // This exceeds the largest delivery, whose body can grow sixfold by escaping.
+	// This limit fits the largest message even if JSON escaping makes its body six times as long.
+	maxFrameBytes = 16 << 20
 )
 
 // fields is the JSON object of a request.
@@ -54,7 +55,8 @@ type frame struct {
 func (f *frame) err() *Error { return &Error{Code: f.Code, Reason: f.Reason} }
 
 // A connection is one WebSocket. One goroutine reads it and runs the callbacks, one writes, and one checks the
-// heartbeat. The lock of the connection's role protects its fields, and is held during the callbacks.
+// heartbeat. The connection shares the lock of its user, such as a publisher. That lock protects the connection's
+// fields, and is held during the callbacks.
 type connection struct {
 	url           string
 	ws            *websocket.Conn
@@ -70,7 +72,7 @@ type connection struct {
 	replies   int
 }
 
-// dial opens a connection. One host name may cover all nodes, so rotation selects the address to try first.
+// dial opens a connection. One host name may resolve to several nodes, and rotation selects the address to try first.
 func (c *config) dial(ctx context.Context, url string, rotation int, lock sync.Locker) (*connection, *Error) {
 	dialCtx, cancel := context.WithTimeout(ctx, maxIdleIntervals*c.Heartbeat)
 	defer cancel()

@@ -13,7 +13,8 @@ import (
 //
 // ctx is cancelled when the handler's result no longer counts. [context.Cause] then matches [ErrTimeout] after the
 // handler's timeout, [ErrRevoked] after a revocation or a lost session, and [ErrClosed] after the grace period of a
-// shutdown. The handler keeps its slot until it returns. ctx has the values of the context that was passed to Consume.
+// shutdown. The handler counts towards Concurrency until it returns. ctx has the values of the context that was passed
+// to Consume.
 type Handler func(ctx context.Context, message *Message) error
 
 // A BatchHandler is like a [Handler] for several messages. Its result applies to all messages that it has not settled
@@ -26,7 +27,8 @@ type ConsumeOptions struct {
 	Concurrency int
 	// Timeout is the time after which a handler is cancelled and its message is retried. The default is no limit.
 	Timeout time.Duration
-	// If ManualAck is true, returning nil does not acknowledge. A message keeps its slot until it is settled.
+	// If ManualAck is true, returning nil does not acknowledge. A message counts towards Concurrency until it is
+	// settled.
 	ManualAck bool
 }
 

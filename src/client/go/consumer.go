@@ -22,9 +22,10 @@ type call struct {
 // A consumer runs an application's handler for the messages of one session. The session's lock protects its fields.
 //
 // A consumer has Concurrency slots. A call occupies one slot until the handler has returned and its messages are
-// settled. That also applies after the call was cancelled, because a goroutine cannot be interrupted. The capacity that
-// the consumer offers to the server covers only the unsettled messages and the free slots, so the consumer never holds
-// a message that it cannot start. A handler for single messages is a batch handler with size 1.
+// settled. That also applies after the call was cancelled, because a goroutine cannot be interrupted. The consumer's
+// capacity, which is the server's limit of in-flight messages, covers only the unsettled messages and the free slots,
+// so the consumer never holds a message that it cannot start. A handler for single messages is a batch handler with
+// size 1.
 type consumer struct {
 	config     *config
 	queue      target
@@ -40,15 +41,15 @@ type consumer struct {
 	err        error
 
 	calls      map[*call]struct{}
-	unsettled  int         // the sum over all calls
+	unsettled  int         // the number of unsettled messages in all calls
 	waiting    []*delivery // the deliveries of the next batch
 	batchTimer *time.Timer
 	graceTimer *time.Timer
 	isStopping bool
 	isDrained  bool
-	// isOverrun means that the server delivered a message although no slot was free. The server may not count a message
-	// that a handler still works on, for example one that was deleted during an outage. The capacity is 0 until a slot
-	// is free.
+	// isOverrun means that the server delivered a message although no slot was free. That happens if a handler still
+	// works on a message that the server no longer considers in flight, for example one that was deleted during an
+	// outage. The capacity is 0 until a slot is free.
 	isOverrun bool
 }
 
@@ -134,7 +135,8 @@ func (c *consumer) onDelivery(d *delivery) {
 	}
 }
 
-// onRevocation cancels a call when it loses its last unsettled message, so that the rest of a batch can still succeed.
+// onRevocation handles a message that the server has taken back. The handler is cancelled only if it has no other
+// unsettled message, so that the rest of a batch can still succeed.
 func (c *consumer) onRevocation(d *delivery, err *Error) {
 	if d.call == nil {
 		c.waiting = slices.DeleteFunc(c.waiting, func(other *delivery) bool { return other == d })
@@ -250,8 +252,8 @@ func (c *consumer) describe(call *call) []any {
 	return details
 }
 
-// checkTimeout retries the messages of a call that has timed out. It also precedes each settlement by the application,
-// because a handler can notice its deadline before the library does.
+// checkTimeout retries the messages of a call that has timed out. It also runs before the application settles a
+// message, because a handler can notice its deadline before the library does.
 func (c *consumer) checkTimeout(call *call) {
 	if call.hasTimedOut || context.Cause(call.ctx) != error(c.timeoutErr) {
 		return

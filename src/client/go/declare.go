@@ -116,7 +116,8 @@ func (r *controlRequest) loggedIn(conn *connection, _ *frame) {
 	})
 }
 
-// At the first contact, a certificate error is a mistake in the configuration. Later it is treated as an outage.
+// A certificate error during the client's initial login check indicates a wrong configuration, and is permanent. Later
+// certificate errors are retried like an outage.
 func (r *controlRequest) lost(err *Error) {
 	if r.text == nil && err.Code == CodeCertificate {
 		r.stop(err)

@@ -86,7 +86,7 @@ func (m *Message) RetryAfter(delay time.Duration, reason string) error {
 // Reject dead-letters the message.
 func (m *Message) Reject(reason string) error { return m.settleAs(reject(reason)) }
 
-// settleAs accepts a Message that an application's test has constructed, and does nothing with it.
+// settleAs settles the message. It does nothing if the application has constructed the Message itself, as in a test.
 func (m *Message) settleAs(how settlement) error {
 	if m.settle != nil && !m.settle(how) {
 		return ErrRevoked
@@ -106,9 +106,9 @@ type settlement struct {
 
 var (
 	ack = settlement{Ack: 1}
-	// unseen returns a message that no handler has started. This does not count as a delivery.
+	// unseen puts back a message that no handler has started. This does not count as a delivery.
 	unseen = settlement{Unseen: true}
-	// requeue returns a message whose handler was interrupted by a shutdown. This does not count as a failure.
+	// requeue puts back a message whose handler was interrupted by a shutdown. This does not count as a failure.
 	requeue = settlement{Requeue: true}
 )
 

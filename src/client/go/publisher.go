@@ -7,10 +7,10 @@ import (
 	"sync"
 )
 
-// maxInFlight is the number of publishes that the server remembers for each producer.
+// maxInFlight is the number of publishes per producer for which the server can recognize a retry.
 const maxInFlight = 4096
 
-// A publish is a message without a result.
+// A publish is a message that waits to be sent or confirmed.
 type publish struct {
 	text      []byte
 	isDurable bool
@@ -101,7 +101,7 @@ func (p *publisher) login() fields {
 
 func (p *publisher) loggedIn(conn *connection, reply *frame) {
 	if reply.ProducerID != p.producerID {
-		// A new producer cannot recognize the retry of a message that was sent to the previous one.
+		// With a new producer id, the server cannot recognize the retry of a message that was sent with the old id.
 		for _, message := range p.messages() {
 			if message.wasSent && message.isDurable {
 				p.finish(message, Result{Err: ErrUncertain})

@@ -15,7 +15,7 @@ const (
 	maxBackoff      = 3 * time.Second
 	stableAfter     = 5 * time.Second
 	warningInterval = time.Minute
-	// A node that refuses to resume a session is working, so the pause stays short.
+	// The delay after a refused resume. It is short, because the refusal shows that the node is up.
 	resumeBackoff = 500 * time.Millisecond
 	// A node that is catching up may not know a queue yet, so several nodes must report that the queue does not exist.
 	minMissingReports = 3
@@ -49,8 +49,8 @@ func (t target) check() error {
 	return nil
 }
 
-// A role is the user of a connection: a publisher, a consumer session or a control request. Its other methods are
-// called with its lock held.
+// A role is the user of a connection: a publisher, a consumer session or a control request. All its methods except Lock
+// and Unlock are called with its lock held.
 type role interface {
 	sync.Locker
 	// login returns the role's fields of the login request.
@@ -168,7 +168,7 @@ func (r *reconnector) isPermanent(err *Error) bool {
 	return !isTransient(err.Code)
 }
 
-// explain adds the names and the remedy to a permanent error.
+// explain adds context, such as the name of the queue or access key, and a remedy to a permanent error.
 func (r *reconnector) explain(err *Error) *Error {
 	switch {
 	case err.Code == CodeWrongLogin:

@@ -21,7 +21,8 @@ type delivery struct {
 	call       *call       // set while a handler is responsible for the delivery
 }
 
-// isNewAttempt reports whether f is a new delivery after d was returned, as opposed to a replay.
+// isNewAttempt reports whether f is a redelivery that the nack of d has caused. Otherwise the server has only resent d
+// after a resume.
 func (d *delivery) isNewAttempt(f *frame) bool {
 	return d.settlement != nil && d.settlement.Ack == 0 && (d.settlement.Unseen || f.Deliveries > d.deliveries)
 }
@@ -34,9 +35,10 @@ type sessionOwner interface {
 	onRevocation(*delivery, *Error)
 }
 
-// A session is the protocol side of a consumer. It tracks the in-flight messages, sends their settlements and the
-// capacity, and resumes after a lost connection. After a resume, the server replays all in-flight messages. The session
-// filters out these duplicates, and then resends the settlements that are still unconfirmed.
+// A session is the protocol side of a consumer. It tracks the in-flight messages, sends their settlements (acks and
+// nacks) and the capacity (the limit of in-flight messages), and resumes after a lost connection. After a resume, the
+// server replays all in-flight messages. The session filters out these duplicates, and then resends the settlements
+// that are still unconfirmed.
 //
 // All methods require the lock, which also protects the owner.
 type session struct {
@@ -46,20 +48,23 @@ type session struct {
 	stop   context.CancelCauseFunc // ends the reconnection loop
 
 	sync.Mutex
-	conn                *connection // set from the login until the logout or the disconnection
-	id                  string      // the session that the next login resumes
-	hasReceived         bool
-	refusedAt           time.Time // the time at which the server first refused to resume the session
-	inFlight            map[string]*delivery
-	unsent              []*delivery // the deliveries whose settlements the next flush sends
-	offered             int         // the capacity that the server has, once it has processed all requests
-	maxCapacity         int
-	repliesBeforeLogout int  // the number of pending requests that can lead to another request
-	isCatchingUp        bool // Settlements are deferred until the replay has shown which of them took effect.
-	isFlushScheduled    bool
-	isClosing           bool
-	isLoggingOut        bool
-	closeTimer          *time.Timer
+	conn        *connection // set from the login until the logout or the disconnection
+	id          string      // the session that the next login resumes
+	hasReceived bool
+	refusedAt   time.Time // the time at which the server first refused to resume the session
+	inFlight    map[string]*delivery
+	unsent      []*delivery // the deliveries whose settlements the next flush sends
+	offered     int         // the capacity that was last sent to the server
+	maxCapacity int
+	// The number of replies that the logout must wait for, because they can require another request.
+	repliesBeforeLogout int
+	// True while the server resends the in-flight messages after a resume. Settlements wait, because the resent
+	// messages show which earlier settlements took effect.
+	isCatchingUp     bool
+	isFlushScheduled bool
+	isClosing        bool
+	isLoggingOut     bool
+	closeTimer       *time.Timer
 }
 
 func newSession(config *config, queue string, owner sessionOwner, stop context.CancelCauseFunc) *session {
@@ -85,7 +90,8 @@ func (s *session) settle(d *delivery, how settlement) {
 	s.update()
 }
 
-// update sends the settlements and the owner's capacity soon. The delay lets changes that cancel out do so.
+// update sends the settlements and the owner's capacity soon. The delay combines changes, so a capacity that falls and
+// rises again needs no request.
 func (s *session) update() {
 	if s.isFlushScheduled {
 		return
@@ -134,7 +140,8 @@ func (s *session) loggedIn(conn *connection, reply *frame) {
 	}
 	timeout := time.Duration(reply.Settings.ConsumerTimeoutSecs) * time.Second
 	go conn.every(min(orDefault(timeout/3, maxPingInterval), maxPingInterval), func() { go conn.ping() })
-	// The reply to a capacity request marks the end of the replay.
+	// After a resume, the server resends the in-flight messages before it replies to a capacity request. That reply
+	// therefore marks the end of the resent messages.
 	if s.isCatchingUp = isResumed; isResumed {
 		s.sendCapacity(s.wantedCapacity(), s.onCaughtUp)
 	}
@@ -156,7 +163,7 @@ func (s *session) lost(err *Error) {
 
 func (s *session) onDelivery(f *frame) {
 	if s.conn == nil {
-		return // The logout requeues the message.
+		return // The logout has been sent, so the server will requeue this message.
 	}
 	s.hasReceived = true
 	if known := s.inFlight[f.ID]; known != nil && !known.isNewAttempt(f) {
@@ -199,7 +206,8 @@ func (s *session) onSettled(conn *connection, d *delivery, reply *frame) {
 		conn.end(reply.err())
 	default:
 		delete(s.inFlight, d.frame.ID)
-		// If the settlement came too late, a delivery that arrived in the meantime was not a replay.
+		// codeNotInFlight means that the settlement had no effect. A delivery that arrived while the settlement was
+		// pending is then a new attempt, and needs a handler.
 		if reply.Code == codeNotInFlight && d.duplicate != nil {
 			s.onDelivery(d.duplicate)
 		}
@@ -235,8 +243,8 @@ func (s *session) flush() {
 		}
 		return
 	}
-	// The server must never see more free slots than there are. A lower capacity therefore precedes the settlements,
-	// and a higher capacity follows them.
+	// A lower capacity is sent before the settlements, and a higher capacity after them. In the other order, the server
+	// could deliver a message for which the consumer has no free slot.
 	capacity := s.wantedCapacity()
 	if capacity < s.offered {
 		s.sendCapacity(capacity, func(*frame) {})

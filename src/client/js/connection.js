@@ -8,7 +8,8 @@ import { Code, HoldfastError } from "./errors.js";
 const MAX_IDLE_INTERVALS = 3;
 const MIN_BACKOFF_MS = 100;
 const MAX_BACKOFF_MS = 3000;
-const RESUME_BACKOFF_MS = 500; // A node that refuses to resume a session is working, so the pause stays short.
+// The delay after a refused resume. It is short, because the refusal shows that the node is up.
+const RESUME_BACKOFF_MS = 500;
 const STABLE_MS = 5000;
 const WARNING_INTERVAL_MS = 60000;
 // A node that is catching up may not know a queue yet, so several nodes must report that the queue does not exist.
@@ -29,7 +30,10 @@ export const serverError = (reply) => new HoldfastError(reply.code, reply.reason
 /** Like setTimeout, but takes seconds and never fires for Infinity (setTimeout would fire immediately). */
 export const after = (secs, action) => (secs * 1000 < 2 ** 31 ? setTimeout(action, secs * 1000) : undefined);
 
-/** Returns a DNS lookup function. One name may cover all nodes, so rotation selects the address to try first. */
+/**
+ * Returns a DNS lookup function. One name may resolve to several nodes, and `rotation` selects the address to try
+ * first.
+ */
 const rotatingLookup = (rotation) => (host, options, done) =>
   dns.lookup(host, { ...options, all: true }, (error, found) => {
     if (error) return done(error);
@@ -198,7 +202,7 @@ export class Reconnector {
     return ++this.#missingReports >= Math.max(MIN_MISSING_REPORTS, this.#config.urls.length);
   }
 
-  /** Adds the names and the remedy to a permanent error. */
+  /** Adds context, such as the name of the queue or access key, and a remedy to a permanent error. */
   #explain(error) {
     const { kind, name } = this.#target ?? {};
     const key = `the access key "${this.#config.login.username}"`;

@@ -2,8 +2,9 @@
 //
 // A consumer has `concurrency` slots. A call of the handler occupies one slot until the handler has returned and its
 // messages are settled. That also applies after the call was cancelled, because JavaScript cannot interrupt a function.
-// The capacity that the consumer offers to the server covers only the unsettled messages and the free slots, so the
-// consumer never holds a message that it cannot start. A handler for single messages is a batch handler with size 1.
+// The consumer's capacity, which is the server's limit of in-flight messages, covers only the unsettled messages and
+// the free slots, so the consumer never holds a message that it cannot start. A handler for single messages is a batch
+// handler with size 1.
 import { inspect } from "node:util";
 import { after } from "./connection.js";
 import { Code, HoldfastError, Reject, Retry, check, checkNoOthers, describe } from "./errors.js";
@@ -49,8 +50,9 @@ export class Consumer {
   #waiting = []; // The deliveries of the next batch.
   #batchTimer;
   #graceTimer;
-  // The server delivered a message although no slot was free. It may not count a message that a handler still works on,
-  // for example one that was deleted during an outage. The capacity is 0 until a slot is free.
+  // The server delivered a message although no slot was free. That happens if a handler still works on a message that
+  // the server no longer considers in flight, for example one that was deleted during an outage. The capacity is 0
+  // until a slot is free.
   #isOverrun = false;
   #onDrained;
 
@@ -163,7 +165,10 @@ export class Consumer {
     call.controller.abort(new HoldfastError(Code.TIMEOUT, reason));
   }
 
-  /** A call is cancelled when it loses its last unsettled message, so that the rest of a batch can still succeed. */
+  /**
+   * Handles a message that the server has taken back. The handler is cancelled only if it has no other unsettled
+   * message, so that the rest of a batch can still succeed.
+   */
   #onRevocation(delivery, error) {
     const call = this.#callOf.get(delivery);
     if (!call) {

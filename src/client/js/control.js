@@ -21,7 +21,8 @@ export async function runCommand(config, command) {
       else onReply(connection, loginReply);
     },
     lost(error) {
-      // At the first contact, a certificate error is a mistake in the configuration. Later it is treated as an outage.
+      // A certificate error during the client's initial login check indicates a wrong configuration, and is permanent.
+      // Later certificate errors are retried like an outage.
       if (!command && error.code === Code.CERTIFICATE) reconnector.stop(error);
     },
   });

@@ -59,7 +59,7 @@ export function checkRetryDelay(after) {
   check(isValid, `the retry delay ${inspect(after)} is not a number of seconds from 0 to ${MAX_RETRY_SECS}`);
 }
 
-/** Throws if `unknown` has a property. It receives the options that remain after destructuring the known ones. */
+/** Throws if `unknown` has a property. The caller passes the options that remain after destructuring the known ones. */
 export function checkNoOthers(unknown, operation) {
   const names = Object.keys(unknown);
   check(names.length === 0, `unknown option of ${operation}: ${names.join(", ")}`);

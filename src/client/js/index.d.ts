@@ -126,7 +126,10 @@ export interface Topic<T = any> {
     messages: Iterable<{ body: Body<T> } & PublishOptions>,
     options?: PublishOptions,
   ): Promise<PublishResult[]>;
-  /** Resolves when fewer than `maxPending` messages are unconfirmed. A loop that does not await publish() needs it. */
+  /**
+   * Resolves when fewer than `maxPending` messages are unconfirmed. If a loop does not await publish(), it should await
+   * ready() to limit its memory use.
+   */
   ready(): Promise<void>;
 }
 
@@ -179,7 +182,10 @@ export interface ConsumeOptions {
   concurrency?: number;
   /** After this time, the handler's signal aborts and the message is retried. The default is no limit. */
   timeout?: number;
-  /** If this is true, returning does not acknowledge. The message keeps its slot until the application settles it. */
+  /**
+   * If this is true, returning does not acknowledge. The message counts towards `concurrency` until the application
+   * settles it.
+   */
   manualAck?: boolean;
 }
 
@@ -216,8 +222,8 @@ export interface Message<T = any> {
   readonly receivedAt: Date;
   /**
    * Aborts when the handler's result no longer counts. The code of its `reason` is TIMEOUT after the handler's timeout,
-   * REVOKED after a revocation or a lost session, and CLOSED after the grace period of a shutdown. The handler keeps
-   * its slot until it returns. The messages of a batch share one signal.
+   * REVOKED after a revocation or a lost session, and CLOSED after the grace period of a shutdown. The handler counts
+   * towards `concurrency` until it returns. The messages of a batch share one signal.
    */
   readonly signal: AbortSignal;
 

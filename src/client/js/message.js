@@ -62,9 +62,9 @@ function encodeReason(text) {
 /** The fields of the requests that settle a message. */
 export const Settlement = {
   ACK: { ack: 1 },
-  /** Returns a message that no handler has started. This does not count as a delivery. */
+  /** Requeues a message that no handler has started. This does not count as a delivery. */
   UNSEEN: { ack: 0, unseen: true },
-  /** Returns a message whose handler was interrupted by a shutdown. This does not count as a failure. */
+  /** Requeues a message whose handler was interrupted by a shutdown. This does not count as a failure. */
   REQUEUE: { ack: 0, requeue: true },
   /** Without a delay, the queue's backoff applies. */
   retry: (reason, after) => ({ ack: 0, retry: wholeSeconds("after", after) ?? true, reason: encodeReason(reason) }),

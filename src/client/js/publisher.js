@@ -4,7 +4,7 @@
 import { Reconnector, serverError } from "./connection.js";
 import { Code, HoldfastError } from "./errors.js";
 
-// The number of publishes that the server remembers for each producer.
+// The number of publishes per producer for which the server can recognize a retry.
 const MAX_IN_FLIGHT = 4096;
 const OUTCOME_FORGOTTEN = 219;
 
@@ -65,7 +65,7 @@ export class Publisher {
     await this.#reconnector?.done;
   }
 
-  // --- The role for the Reconnector ---
+  // --- Callbacks of the Reconnector ---
 
   login() {
     return { role: "publisher", queuetype: "distribute", extended: true, producerid: this.#producerId };

@@ -1,5 +1,6 @@
-// The protocol side of a consumer. A Session tracks the in-flight messages, sends their settlements and the capacity,
-// and resumes after a lost connection. consumer.js decides which handler runs when.
+// The protocol side of a consumer. A Session tracks the in-flight messages, sends their settlements (acks and nacks)
+// and the capacity (the limit of in-flight messages), and resumes after a lost connection. consumer.js decides which
+// handler runs when.
 //
 // A message is in flight from its delivery until the server confirms its settlement or revokes it. After a resume, the
 // server replays all in-flight messages. The session filters out these duplicates, and then resends the settlements
@@ -13,7 +14,7 @@ const CANNOT_BE_DEAD_LETTER = 305;
 const RESUME_TIMEOUT_MS = 5000;
 const MAX_PING_INTERVAL_SECS = 30;
 
-/** Returns true if the frame is a new delivery after the known one was returned, as opposed to a replay. */
+/** Returns true if the frame is a redelivery that a nack has caused, and false if it was only resent after a resume. */
 function isNewAttempt({ settlement, deliveries }, frame) {
   return settlement?.ack === 0 && (settlement.unseen || frame.deliveries > deliveries);
 }
@@ -27,10 +28,13 @@ export class Session {
   #saved; // The session that the next login resumes: { id, hasReceived, refusedAt }.
   #inFlight = new Map(); // Maps message ids to deliveries: { frame, deliveries, settlement, duplicate }.
   #unsent = []; // The deliveries whose settlements the next flush sends.
-  #capacity; // The capacity that the server has, once it has processed all requests.
+  #capacity; // The capacity that was last sent to the server.
   #maxCapacity = Infinity;
-  #repliesBeforeLogout = 0; // The number of pending requests that can lead to another request.
-  #isCatchingUp = false; // Settlements are deferred until the replay has shown which of them took effect.
+  // The number of replies that the logout must wait for, because they can require another request.
+  #repliesBeforeLogout = 0;
+  // True while the server resends the in-flight messages after a resume. Settlements wait, because the resent messages
+  // show which earlier settlements took effect.
+  #isCatchingUp = false;
   #isFlushScheduled = false;
   #isClosing = false;
   #isLoggingOut = false;
@@ -54,7 +58,10 @@ export class Session {
     this.update();
   }
 
-  /** Sends the settlements and the owner's capacity soon. The delay lets changes that cancel out do so. */
+  /**
+   * Sends the settlements and the owner's capacity soon. The delay combines changes, so a capacity that falls and rises
+   * again needs no request.
+   */
   update() {
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
@@ -75,7 +82,7 @@ export class Session {
     this.update();
   }
 
-  // --- The role for the Reconnector ---
+  // --- Callbacks of the Reconnector ---
 
   login() {
     this.#capacity = this.#wantedCapacity();
@@ -91,7 +98,8 @@ export class Session {
     this.#repliesBeforeLogout = 0;
     connection.onPush = (frame) => (frame.body === undefined ? this.#onRevocation(frame) : this.#onDelivery(frame));
     connection.pingEvery(Math.min(settings["consumer-timeout-secs"] / 3 || Infinity, MAX_PING_INTERVAL_SECS));
-    // The reply to a capacity request marks the end of the replay.
+    // After a resume, the server resends the in-flight messages before it replies to a capacity request. That reply
+    // therefore marks the end of the resent messages.
     this.#isCatchingUp = isResumed;
     if (isResumed) this.#sendCapacity(this.#wantedCapacity(), () => this.#onCaughtUp());
     this.#owner.onLogin();
@@ -113,7 +121,7 @@ export class Session {
   // --- Frames from the server ---
 
   #onDelivery(frame) {
-    if (!this.#connection) return; // The logout requeues the message.
+    if (!this.#connection) return; // The logout has been sent, so the server will requeue this message.
     this.#saved.hasReceived = true;
     const known = this.#inFlight.get(frame.id);
     if (known && !isNewAttempt(known, frame)) {
@@ -146,7 +154,8 @@ export class Session {
     if (reply.code === CANNOT_BE_DEAD_LETTER) return this.settle(delivery, Settlement.ACK);
     if (reply.code && reply.code !== NOT_IN_FLIGHT) return this.#connection?.end(serverError(reply));
     this.#inFlight.delete(id);
-    // If the settlement came too late, a delivery that arrived in the meantime was not a replay.
+    // NOT_IN_FLIGHT means that the settlement had no effect. A delivery that arrived while the settlement was pending
+    // is then a new attempt, and needs a handler.
     if (reply.code === NOT_IN_FLIGHT && delivery.duplicate) this.#onDelivery(delivery.duplicate);
   }
 
@@ -176,8 +185,8 @@ export class Session {
       if (this.#isClosing && this.#inFlight.size === 0 && !this.#isLoggingOut) this.#reconnector.stop();
       return;
     }
-    // The server must never see more free slots than there are. A lower capacity therefore precedes the settlements,
-    // and a higher capacity follows them.
+    // A lower capacity is sent before the settlements, and a higher capacity after them. In the other order, the server
+    // could deliver a message for which the consumer has no free slot.
     const capacity = this.#wantedCapacity();
     if (capacity < this.#capacity) this.#sendCapacity(capacity);
     if (this.#isCatchingUp) return;

@@ -22,10 +22,11 @@ class Tracing {
     this.#tracer = api.trace.getTracer("holdfast");
   }
 
-  /** Calls the action with the publish request, to whose attributes it has added the trace context. */
+  /** Adds the trace context to the attributes of the publish request, and calls the action with that request. */
   send(destination, request, action) {
     const { context, propagation, SpanKind } = this.#api;
-    // A message that already has a context keeps it. An outbox relay uses this to continue the original trace.
+    // If the message already has a trace context, that context is not replaced, so an outbox relay can continue the
+    // original trace.
     const links = this.#linksTo(request.attributes);
     const options = { kind: SpanKind.PRODUCER, links, attributes: {} };
     return this.#inSpan("send", destination, options, context.active(), async (span, spanContext) => {
@@ -38,7 +39,10 @@ class Tracing {
     });
   }
 
-  /** Calls the handler in a span that links to each message's context. For one message, that is also the parent. */
+  /**
+   * Calls the handler in a span that links to each message's context. The context of a single message is also the
+   * span's parent.
+   */
   process(destination, messages, isBatch, action) {
     const { ROOT_CONTEXT, propagation, SpanKind } = this.#api;
     const links = messages.flatMap((message) => this.#linksTo(message.attributes));

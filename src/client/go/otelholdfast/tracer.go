@@ -34,7 +34,8 @@ func NewTracer(provider trace.TracerProvider) holdfast.Tracer {
 	return tracer{provider.Tracer("holdfast")}
 }
 
-// StartSend keeps a context that the message already has. An outbox relay uses this to continue the original trace.
+// StartSend starts the span of a publish. If the message already has a trace context, that context is not replaced, so
+// an outbox relay can continue the original trace.
 func (t tracer) StartSend(ctx context.Context, destination string, attributes map[string]string) func(string, error) {
 	links := linksTo(attributes)
 	ctx, span := t.start(ctx, "send", destination, trace.WithSpanKind(trace.SpanKindProducer), trace.WithLinks(links...))

@@ -311,7 +311,8 @@ class AsyncClient:
     def _on_consumer_ended(self, dispatcher: Dispatcher) -> None:
         self._dispatchers.remove(dispatcher)
         error = None if dispatcher.done.cancelled() else dispatcher.done.result()
-        # consume() reports a failure to start, and stop() or close() reports a failure to stop.
+        # Record only unexpected failures. consume() reports a failure to start, and stop() or close() reports a failure
+        # to stop.
         if error and dispatcher.has_started and not dispatcher.is_stopping:
             logger.error("the consumer of %r has ended: %s", dispatcher.queue, error)
             self._failure = self._failure or error

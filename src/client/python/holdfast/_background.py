@@ -35,7 +35,8 @@ _fork_count = 0
 def process_identity() -> tuple[int, int]:
     """Returns a value that differs from that of every ancestor process.
 
-    The process id covers servers that fork in C without calling Python's hooks. The count covers a reused process id.
+    The value is the process id and a count of forks. The process id covers servers that fork in C without calling
+    Python's hooks. The count of forks covers a reused process id.
     """
     return os.getpid(), _fork_count
 
@@ -81,7 +82,8 @@ class Background:
             coroutine.close()
             raise closed from None
         try:
-            # A loop that is just ending never completes the future.
+            # Also check that the thread is alive, because an event loop that is shutting down never completes the
+            # future.
             while not concurrent.futures.wait([future], LIVENESS_CHECK_SECS).done and self._thread.is_alive():
                 pass
         finally:

@@ -33,7 +33,8 @@ def _release_inherited_sockets() -> None:
     """Drops a child process's references to the connections of its parent.
 
     Otherwise the child would keep those connections open after the parent's death, and the server would not requeue the
-    parent's messages. Each descriptor is redirected instead of closed, because a socket object still owns its number.
+    parent's messages. Each descriptor is redirected to /dev/null instead of closed, because a socket object still owns
+    its number.
     """
     inherited = [sock for sock in _sockets if sock.fileno() >= 0]
     _sockets.clear()
@@ -60,7 +61,10 @@ async def _look_up(host: str | None, port: int) -> list[Any]:
 
 
 async def _dial(url: str, rotation: int) -> socket.socket:
-    """Connects to the URL's host. One name may cover all nodes, so rotation selects the address to try first."""
+    """Connects to the URL's host.
+
+    One name may resolve to several nodes, and `rotation` selects the address to try first.
+    """
     parts = urlsplit(url)
     found = deque(sorted(await _look_up(parts.hostname, parts.port or 443)))
     found.rotate(rotation)
@@ -113,7 +117,10 @@ class Connection:
         self._outgoing.put_nowait(text)
 
     def keep_alive(self, consumer_timeout: float) -> None:
-        """Starts to send pings often enough that the server does not consider this consumer silent. 0 is no timeout."""
+        """Starts to send pings often enough to prevent the queue's consumer timeout.
+
+        A consumer_timeout of 0 means that the queue has none.
+        """
         self._ping_if_silent(min(consumer_timeout / 3 or MAX_SEND_INTERVAL_SECS, MAX_SEND_INTERVAL_SECS))
 
     def end(self, error: HoldfastError) -> None:

@@ -3,9 +3,9 @@
 A consumer has `concurrency` slots. A call of the handler occupies one slot until the handler has returned and all its
 messages are settled. A cancelled handler therefore occupies its slot for as long as it runs.
 
-The capacity that the server sees is the number of unsettled messages in calls, plus one batch for each free slot. A
-message that arrives without a free slot is returned as unseen, so that another consumer can handle it. A handler for
-single messages is treated as a batch handler with a batch size of 1.
+The consumer's capacity, which is the server's limit of in-flight messages, is the number of unsettled messages in
+calls, plus one batch for each free slot. A message that arrives without a free slot is returned as unseen, so that
+another consumer can handle it. A handler for single messages is treated as a batch handler with a batch size of 1.
 """
 
 import asyncio
@@ -60,7 +60,8 @@ class _Call:
     deliveries: list[Delivery]
     task: asyncio.Task[None] | None = None  # None after the handler has returned
     timer: asyncio.TimerHandle | None = None
-    is_awaiting: bool = False  # the task is executing an async handler, which cancelling the task interrupts
+    # True while the task awaits an async handler, so that task.cancel() can interrupt the handler.
+    is_awaiting: bool = False
     is_cancelled: bool = False
     timeout_error: TimeoutError | None = None
 
@@ -93,8 +94,8 @@ class Dispatcher:
         self._waiting: deque[Delivery] = deque()
         self._calls: set[_Call] = set()
         self._is_awake = False  # _advance() is scheduled
-        # True if the server has sent more messages than fit. That can repeat without end if a message in a handler was
-        # revoked during an outage, so the capacity is 0 until a slot is free.
+        # True if the server has sent a message although no slot was free. If a handler still has a message that was
+        # revoked during an outage, the server would do so repeatedly. The capacity is therefore 0 until a slot is free.
         self._is_overrun = False
         self._batch_timer: asyncio.TimerHandle | None = None
         self._shutdown_timer: asyncio.TimerHandle | None = None
@@ -123,7 +124,7 @@ class Dispatcher:
         self._set_shutdown_timer(grace_period, self._give_up)
         self.wake()
 
-    # --- The session's owner ---
+    # --- Callbacks of the session ---
 
     def capacity(self) -> int:
         if self.is_stopping or self._is_overrun:
@@ -143,7 +144,10 @@ class Dispatcher:
     # --- Scheduling ---
 
     def _advance(self) -> None:
-        """Brings the calls and the server up to date. Every change of state leads here through wake()."""
+        """Starts the handler calls that are due and sends pending requests.
+
+        wake() schedules it after every change of state.
+        """
         self._is_awake = False
         for call in [call for call in self._calls if not call.task and not call.count_open()]:
             self._calls.remove(call)

@@ -18,7 +18,10 @@ Setting = int | str
 
 
 class _Request:
-    """The role that logs in and sends one request. Without a request, the login's reply is the result."""
+    """The Reconnector callbacks that log in and send one request.
+
+    Without a request, the login's reply is the result.
+    """
 
     def __init__(self, text: str | None) -> None:
         self.reply: asyncio.Future[Frame] = asyncio.Future()

@@ -132,7 +132,7 @@ class Message:
         self._settle(ACK)
 
     def retry(self, reason: str = "", *, after: Duration | None = None) -> None:
-        """Has the message redelivered. The arguments are those of Retry."""
+        """Requests a new delivery of the message. The arguments are those of Retry."""
         self._settle(settlement_for(Retry(reason, after=after)))
 
     def reject(self, reason: str = "") -> None:

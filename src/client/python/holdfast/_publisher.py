@@ -19,7 +19,7 @@ from ._outgoing import Body, Outgoing, PublishOptions, to_frame
 from ._reconnector import Cluster, Reconnector
 from ._tracing import trace_publish
 
-MAX_IN_FLIGHT = 4096  # the number of publishes that the server remembers for each producer
+MAX_IN_FLIGHT = 4096  # the number of publishes per producer for which the server can recognize a retry
 OUTCOME_FORGOTTEN = 219
 UNCERTAIN_REASON = "the message may or may not be stored: the server can no longer check a retry"
 
@@ -123,7 +123,7 @@ class Publisher:
             async with asyncio.timeout_at(deadline):
                 while self._pending:
                     await self._is_idle.wait()
-                    await asyncio.sleep(0)  # a publish that waited for a slot joins _pending now
+                    await asyncio.sleep(0)  # lets a publish that was blocked by max_pending add itself to _pending
         self._is_closed = True
         unconfirmed = len(self._pending)
         if reconnector := self._reconnector:

@@ -23,7 +23,7 @@ from ._threads import resolve
 CONTROL_PATH = "$control"
 MIN_BACKOFF_SECS = 0.1
 MAX_BACKOFF_SECS = 3.0
-RESUME_BACKOFF_SECS = 0.5  # a node that refuses to resume a session is working, so the pause stays short
+RESUME_BACKOFF_SECS = 0.5  # the delay after a refused resume is short, because the refusal shows that the node is up
 STABLE_SECS = 5  # a connection that lasted this long resets the backoff
 WARN_AFTER_SECS = 5  # failed connection attempts are logged as a warning when they have lasted this long
 WARNING_INTERVAL_SECS = 60
@@ -41,8 +41,8 @@ class Cluster:
         self.options = options
         self.tls = options.new_tls_context()
         self.has_connected = False
-        # Selects the address at which a new Reconnector starts. It follows the last successful login, so that a dead
-        # node delays only one connection.
+        # Selects the address at which a new Reconnector starts. Each successful login updates it, so that a dead node
+        # delays only one connection.
         self.first_attempt = random.SystemRandom().randrange(2**16)
         self.declared_at: dict[str, float] = {}  # time.monotonic() by queue name
         self.key_id, _, secret = options.access_key.partition(":")
@@ -140,14 +140,14 @@ class Reconnector:
 
     def _is_transient(self, error: HoldfastError) -> bool:
         if error.code == Code.CERTIFICATE:
-            return self._cluster.has_connected  # the outage ends when the operator renews the certificate
+            return self._cluster.has_connected  # a certificate that was valid earlier is probably being renewed
         if error.code == Code.NO_SUCH_QUEUE and self._queue:
             declared_at = self._cluster.declared_at.get(self._queue, -math.inf)
             return time.monotonic() < declared_at + DECLARE_PROPAGATION_SECS
         return error.code in TRANSIENT_CODES
 
     def _explain(self, error: HoldfastError) -> HoldfastError:
-        """Adds the names and the advice that the server's reason lacks."""
+        """Adds context, such as the name of the queue or access key, and a remedy to the server's error."""
         key = f"the access key {self._cluster.key_id!r}"
         if error.code == Code.WRONG_LOGIN:
             reason = f"the server rejected {key}: it does not exist, or the secret is wrong"

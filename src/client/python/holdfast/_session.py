@@ -36,7 +36,7 @@ class Delivery:
     redelivery: Frame | None = None  # a delivery of the same message that arrived after the settlement was sent
 
     def is_next_attempt(self, frame: Frame) -> bool:
-        """Returns True if the frame results from this delivery's nack, as opposed to a replay after a resume."""
+        """Returns True if this delivery's nack has caused the frame, and False if it was only resent after a resume."""
         settlement = self.settlement or {}
         is_returned = "retry" in settlement or "requeue" in settlement
         return is_returned and frame.get("deliveries", 1) > self.message.deliveries
@@ -66,7 +66,8 @@ class Session:
         self._unsent: list[Delivery] = []  # settled deliveries that wait for flush()
         self._capacity = 0  # the last value that was sent
         self._pending_capacity_requests = 0
-        # True while settlements are deferred until the replay shows which of them took effect.
+        # True while the server resends the in-flight messages after a resume. Settlements wait, because the resent
+        # messages show which earlier settlements took effect.
         self._is_catching_up = False
         self.reconnector = Reconnector(cluster, queue, self)
 
@@ -82,7 +83,8 @@ class Session:
     def flush(self) -> None:
         """Sends the owner's capacity and then the settlements.
 
-        In the opposite order, the server would replace a settled message whose handler still occupies its slot.
+        In the opposite order, the server could deliver a new message while the handler of a settled one is still
+        running.
         """
         if not self._connection:
             return
@@ -119,7 +121,7 @@ class Session:
         self._pending_capacity_requests = 0
         self._is_catching_up = bool(self._unsent)
         if self._is_catching_up or self._capacity == 0:
-            self._send_capacity()  # its reply marks the end of the replay
+            self._send_capacity()  # the reply follows the resent in-flight messages, and so marks their end
         resolve(self.started)
         self._owner.wake()
 
@@ -159,7 +161,7 @@ class Session:
                 self._owner.wake()
 
     def _on_delivery(self, frame: Frame) -> None:
-        if not self._connection:  # the logout requeues the message
+        if not self._connection:  # the logout has been sent, so the server will requeue this message
             return
         self._resume_until = math.inf
         known = self._deliveries.get(frame["id"])

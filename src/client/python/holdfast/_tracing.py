@@ -43,9 +43,9 @@ def _record_error(span: "trace.Span", error: BaseException) -> None:
 
 
 def trace_publish(destination: str, frame: Frame, result: asyncio.Future[str]) -> None:
-    """Starts a span that ends with the result, and adds its context to the frame's attributes.
+    """Starts a span that ends when `result` is done, and adds the span's context to the frame's attributes.
 
-    If the frame already has a context, it keeps that context, and the span links to it.
+    If the frame already has a trace context, that context is not replaced, and the span links to it.
     """
     if not _is_installed:
         return
