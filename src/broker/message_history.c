@@ -1,8 +1,9 @@
-/* Builds history reports. The arrival time and the current consumer come from the
- * message itself. The events between them come from its stored history, if it has
- * one. */
+/* Builds history reports. The arrival time, the time of the first delivery and the current
+ * consumer come from the message itself. The other events come from its stored history, if it
+ * has one. */
 #include "broker/message_history.h"
 
+#include "base/minmax.h"
 #include "broker/dead_letters.h"
 #include "queue/message_history.h"
 
@@ -13,7 +14,7 @@
  * leased (SQS or SMQ) and not assigned to a consumer session. */
 #define BY_LEASE "lease"
 
-_Static_assert(HISTORY_REPORT_MAX == MSG_HISTORY_MAX + 2,
+_Static_assert(HISTORY_REPORT_MAX == MSG_HISTORY_MAX + 3,
                "a history report must fit a complete message history");
 
 static void
@@ -69,6 +70,25 @@ message_dead_letter_info(const struct message *m)
         m->delivery.deliveries_before};
 }
 
+/* Adds the delivery that preceded the oldest stored event, if there was one. That delivery is not
+ * stored, because a message has no history until a delivery fails. */
+static void
+add_first_delivery(struct history_report *history_report, const struct message *m)
+{
+    const struct msg_history_event *oldest = &m->history->events[0];
+    /* A move to another queue resets first_ms, which may then belong to a later delivery. */
+    bool is_earlier =
+        m->delivery.first_ms <= max_u64(oldest->at_ms, m->fields.received_ms);
+    uint64_t at_ms = is_earlier ? m->delivery.first_ms : 0;
+    bool ends_delivery = oldest->session != 0 || msg_history_is_return(oldest->kind) ||
+                         oldest->kind == MSG_HISTORY_NACKED ||
+                         oldest->kind == MSG_HISTORY_EXHAUSTED;
+    if (ends_delivery || (at_ms != 0 && at_ms < oldest->at_ms))
+        add(history_report, at_ms, oldest->session,
+            msg_history_name(MSG_HISTORY_DELIVERED),
+            oldest->session == 0 ? BY_LEASE : "");
+}
+
 /* Adds an event for the message's current state to the report if the stored history has
  * none. This is needed because a first delivery is never stored, and a durability-0
  * message has no stored history. */
@@ -109,6 +129,8 @@ message_history_report(const struct queue *q,
                msg_history->text->size);
     }
     add(ret_history_report, m->fields.received_ms, 0, "received", "");
+    if (msg_history != NULL)
+        add_first_delivery(ret_history_report, m);
     for (uint8_t i = 0; msg_history != NULL && i < msg_history->count; i++) {
         const struct msg_history_event *e = &msg_history->events[i];
         bool is_lease = e->kind == MSG_HISTORY_DELIVERED && e->session == 0;

@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/plural.h"
 #include "base/text.h"
 #include "broker/quota.h"
 #include "broker/session.h"
@@ -228,7 +229,10 @@ disk_filling(struct problem_text *s, const struct problem_subject *of)
     bytes_put_u8(&s->cause, '.');
     advise(
         s, of,
-        "Fix the problems of those queues, purge or limit them, or enlarge the disk.");
+        of->growing[1].name == NULL
+            ? "Fix the problems of that queue, purge or limit it, or enlarge the disk."
+            : "Fix the problems of those queues, purge or limit them, or enlarge the "
+              "disk.");
 }
 
 static void
@@ -369,12 +373,12 @@ archive(struct problem_text *s, const struct problem_subject *of)
 static void
 backlog_missing(struct problem_text *s, const struct problem_subject *of)
 {
-    bytes_printf(
-        &s->text, "%s missing.",
-        counted(of->node->health[HEALTH_BACKLOG_MISSING], "backlog segment").text);
-    bytes_put_text(&s->cause,
-                   "The messages in them have one copy fewer until the node has "
-                   "fetched them from its peers, which needs free disk space.");
+    uint64_t count = of->node->health[HEALTH_BACKLOG_MISSING];
+    bytes_printf(&s->text, "%s missing.", counted(count, "backlog segment").text);
+    bytes_printf(&s->cause,
+                 "The affected messages have one copy fewer until the node has "
+                 "fetched the segment%s from its peers, which needs free disk space.",
+                 plural(count));
     advise(s, of,
            "Do not remove another node's data until 'holdfastctl backlog status' shows "
            "no missing segments.");
@@ -389,9 +393,8 @@ unreadable(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->text, "%s in %s cannot be read.",
                  counted(f->unreadable_messages, "message").text,
                  counted(f->unreadable_segments, "backlog segment").text);
-    bytes_put_text(&s->cause,
-                   "No reachable node has an intact copy. The messages behind "
-                   "them wait, and other queues are not affected.");
+    bytes_put_text(&s->cause, "No reachable node has an intact copy. Later messages "
+                              "wait, and other queues are not affected.");
     advise(s, of,
            "Start any node that is down. Otherwise get the file name from 'holdfastctl "
            "backlog status', and restore the file or run 'holdfastctl backlog drop "
@@ -603,10 +606,12 @@ missed(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "The subscription has missed %s from its topic.",
                  counted(of->queue->missed, "message").text);
-    bytes_put_text(&s->cause, "The messages were deleted from the archive before the "
-                              "subscription caught up.");
+    bytes_printf(&s->cause,
+                 "The %s deleted from the archive before the subscription caught up.",
+                 of->queue->missed == 1 ? "message was" : "messages were");
+    bytes_printf(&s->next, "Publish the message%s again. ", plural(of->queue->missed));
     advise(s, of,
-           "Publish the messages again. Find out why the subscription was behind, or "
+           "Find out why the subscription was behind, or "
            "raise the topic's archive-days and archive-max-bytes.");
 }
 
@@ -623,12 +628,16 @@ dominant(const struct groups *groups)
 static void
 put_dominant_reason(struct problem_text *s, const struct problem_subject *of)
 {
-    static const char *const causes[DEAD_REASONS] = {
-        [0] = "",
-        [DEAD_NACK] = "A consumer rejected them. ",
-        [DEAD_MOVED] = "An administrator dead-lettered them. ",
-        [DEAD_DAMAGED] = "Their bodies were corrupted on disk. ",
-        [DEAD_ATTEMPTS] = "They used up their attempts. ",
+    /* Each reason has a singular and a plural form. */
+    static const char *const causes[DEAD_REASONS][2] = {
+        [0] = {"", ""},
+        [DEAD_NACK] = {"A consumer rejected it. ", "A consumer rejected them. "},
+        [DEAD_MOVED] = {"An administrator dead-lettered it. ",
+                        "An administrator dead-lettered them. "},
+        [DEAD_DAMAGED] = {"Its body was corrupted on disk. ",
+                          "Their bodies were corrupted on disk. "},
+        [DEAD_ATTEMPTS] = {"It used up its attempts. ",
+                           "They used up their attempts. "},
     };
     struct reasons *reasons = reasons_new(of->state, of->readable, SAMPLE_MESSAGES);
     const struct reason_group *g = &reasons->groups[0];
@@ -642,7 +651,7 @@ put_dominant_reason(struct problem_text *s, const struct problem_subject *of)
                                            : slice_of(g->text, g->text_size));
     }
     if (is_dominant)
-        bytes_put_text(&s->cause, causes[g->reason]);
+        bytes_put_text(&s->cause, causes[g->reason][of->queue->dead != 1]);
     mem_free(reasons);
 }
 
@@ -650,13 +659,17 @@ static void
 dead_letters(struct problem_text *s, const struct problem_subject *of)
 {
     if (of->queue->dead == 0) {
-        bytes_put_text(&s->text, "Messages were dead-lettered within the last hour.");
-        bytes_put_text(
-            &s->cause,
-            "They were moved to the queue named by the dead-letter-queue setting.");
-        advise(s, of,
-               "Inspect them in that queue, fix the cause, and return them with "
-               "'holdfastctl msg move'.");
+        bool is_one = of->queue->dead_elsewhere == 1;
+        const char *pronoun = is_one ? "it" : "them";
+        bytes_printf(&s->text, "%s dead-lettered within the last hour.",
+                     is_one ? "A message was" : "Messages were");
+        bytes_printf(&s->cause,
+                     "%s moved to the queue named by the dead-letter-queue setting.",
+                     is_one ? "It was" : "They were");
+        bytes_printf(&s->next,
+                     "Inspect %s in that queue, fix the cause, and return %s with "
+                     "'holdfastctl msg move'.",
+                     pronoun, pronoun);
         return;
     }
     bytes_put_text(&s->text, counted(of->queue->dead, "dead letter").text);
@@ -665,10 +678,15 @@ dead_letters(struct problem_text *s, const struct problem_subject *of)
     bytes_put_u8(&s->text, '.');
     bytes_put_text(&s->cause,
                    "Dead letters are retained and do not block other messages.");
-    advise(s, of,
-           "See 'holdfastctl dlq groups --queue NAME' and fix the cause. Then try "
-           "'holdfastctl dlq redrive --queue NAME --count 10' before you redrive the "
-           "rest.");
+    advise(
+        s, of,
+        of->queue->dead == 1
+            ? "See 'holdfastctl dlq list --queue NAME' and fix the cause. Then run "
+              "'holdfastctl dlq redrive --queue NAME --all'."
+            : "See 'holdfastctl dlq groups --queue NAME' and fix the cause. Then try "
+              "'holdfastctl dlq redrive --queue NAME --count 10' before you redrive "
+              "the "
+              "rest.");
 }
 
 static void
@@ -715,7 +733,9 @@ explain_waiting(struct problem_text *s, const struct problem_subject *of)
     const struct group *g = dominant(&groups);
     if (g == NULL || g->name.size == 0)
         return;
-    bytes_put_text(&s->cause, " Most of the oldest messages have the key ");
+    bytes_put_text(&s->cause, groups.scanned == 1
+                                  ? " The oldest message has the key "
+                                  : " Most of the oldest messages have the key ");
     put_quoted(&s->cause, g->name);
     bytes_put_u8(&s->cause, '.');
 }
@@ -787,7 +807,7 @@ paused(struct problem_text *s, const struct problem_subject *of)
         &s->cause,
         "The subscription was paused manually. The audit log shows by whom.");
     advise(s, of,
-           "Run 'holdfastctl subscription resume NAME' before those messages expire "
+           "Run 'holdfastctl subscription resume NAME' before its messages expire "
            "from the archive, or delete the subscription.");
 }
 

@@ -6,8 +6,8 @@
 #include "base/uuid.h"
 
 /* The maximum number of events in a report: a full stored history, plus the message's
- * acceptance and its current delivery. */
-#define HISTORY_REPORT_MAX 18
+ * acceptance, its first delivery and its current delivery. */
+#define HISTORY_REPORT_MAX 19
 
 struct history_report_event {
     uint64_t at_ms;   /* 0 if the time is unknown. */

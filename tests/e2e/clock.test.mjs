@@ -52,10 +52,19 @@ test("cluster time recovers from a stale clock after an outage, and the skew is 
   await until(async () => (await skewed()).join() === "clock-skew 2");
   assert.ok(Math.abs((await metric(2, "holdfast_clock_skew_seconds")) - OUTAGE_SECS) < 60);
 
+  // The step of cluster time makes this consumer's message old enough for the problem stuck-consumer.
+  const consumer = await cluster.subscriber(1, { node: leader - 1, clientname: "pod-7" });
+  const publisher = await cluster.publisher({ node: leader - 1 });
+  await publisher.ask({ body: "held" });
+  await consumer.message();
+
   setClock(cluster, 1, OUTAGE_SECS);
   await until(() => nodes.slice(0, 2).some((node) => readLog(node).some((line) => line.event === "clock.stepped")));
   await until(async () => (await skewed()).length === 0);
   assert.ok(Math.abs(await metric(leader, "holdfast_cluster_time_skew_seconds")) < 2);
+  const stuck = await until(async () => (await problems()).find((p) => p.kind === "stuck-consumer"));
+  assert.match(stuck.text, /^Session \d+ \(pod-7 at \S+:\d+\) has had a message in flight for [78] hours\.$/);
+  for (const client of [consumer, publisher]) await client.drop();
   await t.publish(topic, numbered(3));
   await t.consume("news", 3);
   await t.json("replay start --subscription news --from", from);

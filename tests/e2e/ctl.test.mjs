@@ -264,6 +264,12 @@ test("commands behave the same over the control socket and over wss", () => {
     const [here, there] = transports.map((transport) => ctl([...args, ...transport]));
     assert.deepEqual([here.status, here.stdout, here.stderr], [there.status, there.stdout, there.stderr], args.join(" "));
   }
+  assert.match(ctl(["dlq", "get", dead, ...transports[0]]).stdout, /^reason +moved\ndead since +20.* UTC\n\ndead\n$/m);
+  for (const [noun, id, other] of [["msg", dead, "dlq"], ["dlq", added[0], "msg"]]) {
+    const { status, stderr } = ctl([noun, "get", id, ...transports[0]]);
+    assert.equal(status, EXIT.notFound);
+    assert.match(stderr, new RegExp(`dead letter: use '${other} get ${id}'`));
+  }
   assert.deepEqual(json("msg", "list", ...transports[0]).messages.map((m) => m.id), added);
   assert.equal(json("stats", "live", ...transports[0]).messages, 3);
   assert.equal(ctl(["msg", "delete", added[0], "--yes", ...transports[0]]).status, 0);
@@ -584,7 +590,7 @@ test("bench does not consume from a queue in use without --yes", async () => {
   ctl(["pub", "precious", ...wss()]);
   const refused = bench();
   assert.equal(refused.status, EXIT.usage);
-  assert.match(document(refused, "bench").error, /messages 1, subscribers 0.*--yes/);
+  assert.match(document(refused, "bench").error, /messages 1, consumers 0.*--yes/);
   assert.equal(bench("--subscribers", "0").status, 0); // Without subscribers, bench consumes nothing.
   assert.equal(ctl(["sub", "--count", "1", ...wss()]).stdout, "precious\n");
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
@@ -594,7 +600,7 @@ test("bench does not consume from a queue in use without --yes", async () => {
   assert.equal(bench("--login-file", one).status, EXIT.usage);
   assert.equal(bench("--login-file", one, "--yes").status, 0);
   const other = await cluster.subscriber(1);
-  assert.match(document(bench(), "bench").error, /subscribers 1/);
+  assert.match(document(bench(), "bench").error, /consumers 1/);
   other.send({ logout: true });
   await other.closed;
 });
@@ -610,6 +616,8 @@ test("the secret of an access key is shown once, and rules may be given one by o
   assert.match(list, /billing/);
   for (const { secret } of [made, other]) assert.ok(!list.includes(secret));
   assert.match(ctl(["key", "create", "x", "--allow", "a:fly", ...node()]).stderr, /publish, consume, inspect, manage, admin/);
+  assert.equal(ctl(["key", "delete", "billing", "--yes", ...node()]).status, 0);
+  assert.match(ctl(["key", "create", "billing", "--allow", "*:inspect", ...node()]).stdout, /secret (\S+)\n.*\nHOLDFAST_ACCESS_KEY=billing:\1\n$/);
   assert.equal(ctl(["key", "delete", "billing", "--yes", ...node()]).status, 0);
   assert.equal(ctl(["key", "rotate", "billing", "--yes", ...node()]).status, EXIT.notFound);
 });
@@ -670,7 +678,13 @@ test("tables have headers and human-readable times", () => {
   const [message] = JSON.parse(ctl(["msg", "list", "--json", ...wss()]).stdout).messages;
   assert.ok(message.delay > 5000 && message.recdat > 1e9, "raw in the document");
   const got = ctl(["msg", "get", message.id, ...wss()]).stdout;
-  assert.match(got, /^recdat +\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC$/m);
+  assert.match(got, /^received +\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC$/m);
+  assert.match(got, /^frame size +\d+ bytes$/m);
+  assert.match(got, /^type +text$/m);
+  assert.match(list[1], / text /);
+  assert.match(ctl(["queue", "list", ...node()]).stdout, /^name +messages +in flight +retrying +dead +publishers +consumers /);
+  assert.match(ctl(["stats", "day", ...wss()]).stdout, /^time \(UTC\) +messages +pubs +consumers +in flight /);
+  assert.match(ctl(["stats", "live", ...wss()]).stdout, /^consumers +\d+\n[^]*^in flight +\d+$/m);
   assert.match(got, /^delay +1h(30m|29m\d*s?)/m);
   assert.match(ctl(["login", "list", ...node()]).stdout, /^queue +role +username +connections\n/);
   assert.match(ctl(["cluster", "members", ...node()]).stdout, /^node +role +connected +lag +address\n +1 +leader +yes/);
@@ -792,7 +806,7 @@ test("the password prompt does not echo", { skip: !canScript }, async () => {
   const { username, password } = cluster.info.logins.admin;
   const r = await onTerminal(["stats", "live", "--url", cluster.info.url, "--ca", cluster.info.ca], 100, [["Username: ", `${username}\n`], ["Password: ", `${password}\n`]]);
   assert.equal(r.status, 0, r.out);
-  assert.match(r.out, /dead_letter +\d/);
+  assert.match(r.out, /dead letters +\d/);
   assert.ok(r.out.includes(username) && !r.out.includes(password));
 });
 

@@ -5,6 +5,7 @@ import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, describe, test } from "node:test";
+import { Connection } from "./amqp.mjs";
 import { root, until } from "./lib.mjs";
 import { scrape, value } from "./monitoring.mjs";
 import { HttpConnection, sqsRequest } from "./sqs_smq.mjs";
@@ -82,6 +83,26 @@ describe("failing handlers", { concurrency: true }, () => {
     assert.match(failing.text, /exceeded ack-timeout-secs/);
   });
 
+  test("deliveries that an AMQP consumer reports as failed are an outage", async (context) => {
+    await t.json("queue create links retry-delay-secs=3600");
+    await t.publish("links", badJobs(3));
+    const connection = await Connection.open(node().amqp_login, { key });
+    context.after(() => connection.end());
+    const receiver = await connection.receiver("links");
+    for (const message of await receiver.drain()) await receiver.settle(message, "modified", { delivery_failed: true });
+    const failing = await slowly(() => problem("links", "deliveries-failing").then((p) => p?.severity === "critical" && p));
+    assert.match(failing.text, /^3 deliveries have failed .* returned for a retry/);
+  });
+
+  test("a single dead letter is described in the singular", async () => {
+    await t.json("queue create single");
+    const [first, second] = await t.publish("single", badJobs(2));
+    for (const [id, text, cause] of [[first, "1 dead letter.", /dead-lettered it\./], [second, "2 dead letters.", /dead-lettered them\./]]) {
+      await t.json(`dlq move ${id} --queue single`);
+      assert.match((await slowly(() => problem("single", "dead-letters").then((p) => p?.text === text && p))).cause, cause);
+    }
+  });
+
   test("one bad job is only a warning", async (context) => {
     await t.json("queue create quiet");
     await t.publish("quiet", badJobs(1));
@@ -98,6 +119,8 @@ describe("failing handlers", { concurrency: true }, () => {
       await until(async () => (await t.ask("queue show limited")).failed_total === failed);
       const dead = await t.ask(`msg inspect ${id}`);
       assert.deepEqual([dead.state, dead.reason, dead.deliveries], ["dead", "attempts", 20]);
+      assert.match((await t.ctl(`msg history ${id} --queue limited`)).out,
+        /Z +received\n(\S+Z +delivered, .*\n\S+Z +returned \(retry\), .*\n){2}\S+Z +delivered, .*\n\.\.\. +\(\d+ events not retained\)/);
       assert.equal((await t.show("limited")).messages, 1, "the message of durability 0 is deleted");
       await t.json("dlq redrive --queue limited --all");
     }

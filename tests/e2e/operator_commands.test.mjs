@@ -135,7 +135,7 @@ test("a message's history survives a failover", async () => {
   assert.equal((await second.ask({ id, ack: 0 })).status, "Success.");
   await done("dlq", "redrive", id);
   await second.message();
-  const wanted = ["received", "returned session-end", "delivered", "dead nack", "redriven", "delivered"];
+  const wanted = ["received", "delivered", "returned session-end", "delivered", "dead nack", "redriven", "delivered"];
   const names = (events) => events.map((e) => `${e.event} ${e.reason ?? ""}`.trim());
   const before = await done("msg", "history", id);
   assert.deepEqual(names(before.events), wanted);
@@ -143,7 +143,7 @@ test("a message's history survives a failover", async () => {
   assert.equal(before.deliveries, 1); // A redrive resets the delivery count.
   const times = before.events.map((e) => e.at_ms);
   assert.deepEqual(times, [...times].sort((a, b) => a - b));
-  assert.equal(before.events[2].session, before.events[3].session);
+  for (const i of [1, 3]) assert.equal(before.events[i].session, before.events[i + 1].session);
   const reply = await admin.ask({ cmd: "history", id });
   assert.equal(reply.status, "Success.");
   assert.equal(reply.state, "in_flight");

@@ -95,7 +95,7 @@ test("a message's history shows its leases and the end of the current lease", as
   expect("delivered lease");
   await sqs(0, "ChangeMessageVisibility", { ReceiptHandle, VisibilityTimeout: 0 });
   const second = await receive();
-  expect("returned released", "delivered lease");
+  expect("delivered lease", "returned released", "delivered lease");
   await sqs(0, "DeleteMessage", { ReceiptHandle: second });
 });
 

@@ -70,6 +70,7 @@ function assertDead(id, reason, text) {
   for (const transport of bothTransports()) {
     assert.match(printed("dlq", "list", ...transport), new RegExp(`^${id} .* ${reason} .*\n  ${text}$`, "m"));
     assert.equal(JSON.parse(printed("dlq", "list", "--json", ...transport)).messages.find((m) => m.id === id).text, text);
+    assert.match(printed("dlq", "get", id, ...transport), new RegExp(`^reason +${reason}\ndead since .* UTC\nfailure +${text}\n\n`, "m"));
     assert.match(printed("msg", "history", id, ...transport), new RegExp(`^last reason given: ${text}$`, "m"));
   }
 }

@@ -67,10 +67,14 @@ set_key(struct command *command, struct record_access *key, const char *old_secr
         key_quotas_summarize(
             &w, tenant_find(replica_state(command->node->replica), key->id));
         json_object_end(&w);
-        bytes_printf(&command->text,
-                     "%sThis secret is shown once, and cannot be shown again:\n"
-                     "  id %.*s  secret %s",
-                     old_secret, (int)key->id.size, (const char *)key->id.data, secret);
+        bytes_printf(
+            &command->text,
+            "%sThis secret is shown once, and cannot be shown again:\n"
+            "  id %.*s  secret %s\n"
+            "The client libraries and holdfastctl read the key from this variable:\n"
+            "HOLDFAST_ACCESS_KEY=%.*s:%s",
+            old_secret, (int)key->id.size, (const char *)key->id.data, secret,
+            (int)key->id.size, (const char *)key->id.data, secret);
         command_wait_batch(command, batch);
     } else if (st == ST_INVALID) {
         command_fail(command, EXIT_USAGE,

@@ -11,12 +11,33 @@
 #include "queue/bulk.h"
 #include "queue/message_history.h"
 
+#include <string.h>
+
 void
 handle_msg_purge(struct command *command)
 {
     command_bulk(command, false,
                  command->options.is_all ? BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT
                                          : BULK_STATE_WAITING);
+}
+
+/* Returns the text form of a state or reason, given its name in the JSON reply. */
+static const char *
+readable(const char *name)
+{
+    if (strcmp(name, "in_flight") == 0)
+        return "in flight";
+    return strcmp(name, msg_history_reason(MSG_HISTORY_RELEASED)) == 0 ? "retry" : name;
+}
+
+/* Returns the index of the event after which a full history has dropped events. The stored events
+ * follow the acceptance and the first delivery, and never begin with a delivery. */
+static uint32_t
+last_before_gap(const struct history_report *history_report)
+{
+    const char *delivered = msg_history_name(MSG_HISTORY_DELIVERED);
+    return MSG_HISTORY_FIRST +
+           (strcmp(history_report->events[1].name, delivered) == 0 ? 1u : 0u);
 }
 
 static void
@@ -30,7 +51,7 @@ put_event(struct command *command,
     message_history_write_event(w, e);
     bytes_printf(&command->text, "\n%-24s  %s", time, e->name);
     if (e->reason[0] != '\0')
-        bytes_printf(&command->text, " (%s)", e->reason);
+        bytes_printf(&command->text, " (%s)", readable(e->reason));
     if (e->session != 0)
         bytes_printf(&command->text, ", session %llu", (unsigned long long)e->session);
 }
@@ -52,10 +73,10 @@ put_history_report(struct command *command,
     json_put_u64(&w, "dropped", history_report->dropped);
     json_array_begin(&w, "events");
     bytes_printf(&command->text, "message %s in queue %s: %s, deliveries %u", id,
-                 q->name, history_report->state, history_report->deliveries);
+                 q->name, readable(history_report->state), history_report->deliveries);
     for (uint32_t i = 0; i < history_report->count; i++) {
         put_event(command, &w, &history_report->events[i]);
-        if (history_report->dropped > 0 && i == MSG_HISTORY_FIRST)
+        if (history_report->dropped > 0 && i == last_before_gap(history_report))
             bytes_printf(&command->text, "\n%-24s  (%u event%s not retained)", "...",
                          history_report->dropped, plural(history_report->dropped));
     }

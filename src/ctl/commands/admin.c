@@ -11,6 +11,7 @@
 #include "ctl/commands/commands.h"
 #include "ctl/transport/login.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -128,56 +129,119 @@ print_fields(const struct json_object *fields)
     bytes_fini(&out);
 }
 
-/* Formats one message field, with readable times and durations. */
-static void
-put_message_field(const struct json_member *m, struct bytes *out)
+struct slice
+admin_type_name(struct slice number)
 {
-    char text[TERMINAL_TIME_BYTES];
-    int64_t secs = 0;
-    bool is_integer = json_plain_integer(m->value, &secs) == ST_OK && secs > 0;
-    bytes_printf(out, "%-12.*s ", (int)m->key.size, (const char *)m->key.data);
-    bool is_ms = slice_equal(m->key, slice_from_text("accepted_at")) ||
-                 slice_equal(m->key, slice_from_text("dead_at"));
-    if (is_integer && (is_ms || slice_equal(m->key, slice_from_text("recdat")))) {
-        terminal_time((uint64_t)secs / (is_ms ? 1000 : 1), text);
-        bytes_printf(out, "%s UTC\n", text);
-    } else if (is_integer && slice_equal(m->key, slice_from_text("delay"))) {
-        terminal_duration((uint64_t)secs, text);
-        bytes_printf(out, "%s\n", text);
-    } else {
-        bytes_printf(out, "%.*s\n", (int)m->value.size, (const char *)m->value.data);
-    }
+    static const char *const names[] = {"text", "binary", "amqp"};
+    bool is_known = number.size == 1 && number.data[0] >= '1' && number.data[0] <= '3';
+    return is_known ? slice_from_text(names[number.data[0] - '1']) : number;
 }
 
-/* Prints a getmsg reply as the message's fields, an empty line and the body. */
+enum field_form {
+    FORM_PLAIN,
+    FORM_TYPE,
+    FORM_BYTES,
+    FORM_DURATION,
+    FORM_TIME_SECS,
+    FORM_TIME_MS
+};
+
+/* The fields of a message that are not printed as the protocol names and encodes them. */
+static const struct {
+    const char *name;
+    const char *label;
+    enum field_form form;
+} MESSAGE_FIELDS[] = {
+    {"len", "frame size", FORM_BYTES},
+    {"delay", "delay", FORM_DURATION},
+    {"type", "type", FORM_TYPE},
+    {"recdat", "received", FORM_TIME_SECS},
+    {"publisherkey", "key", FORM_PLAIN},
+    {"sequence_number", "sequence", FORM_PLAIN},
+    {"accepted_at", "accepted", FORM_TIME_MS},
+    {"dead_deliveries", "deliveries", FORM_PLAIN},
+    {"dead_reason", "reason", FORM_PLAIN},
+    {"dead_at", "dead since", FORM_TIME_MS},
+};
+
+/* Appends a line with the label and the readable value of one message field. */
 static void
-print_message(const struct json_object *fields)
+put_message_field(struct slice name, struct slice value, struct bytes *out)
 {
-    struct bytes head = {0};
-    struct bytes body = {0};
+    char text[TERMINAL_TIME_BYTES];
+    struct slice label = name;
+    enum field_form form = FORM_PLAIN;
+    int64_t number = 0;
+    for (size_t i = 0; i < sizeof MESSAGE_FIELDS / sizeof MESSAGE_FIELDS[0]; i++) {
+        if (!slice_equal(name, slice_from_text(MESSAGE_FIELDS[i].name)))
+            continue;
+        label = slice_from_text(MESSAGE_FIELDS[i].label);
+        form = MESSAGE_FIELDS[i].form;
+    }
+    if (json_plain_integer(value, &number) != ST_OK || number <= 0)
+        form = FORM_PLAIN;
+    bytes_printf(out, "%-12.*s ", (int)label.size, (const char *)label.data);
+    if (form == FORM_TIME_SECS || form == FORM_TIME_MS) {
+        terminal_time((uint64_t)number / (form == FORM_TIME_MS ? 1000 : 1), text);
+        bytes_printf(out, "%s UTC", text);
+    } else if (form == FORM_DURATION) {
+        terminal_duration((uint64_t)number, text);
+        bytes_put_text(out, text);
+    } else {
+        bytes_put_slice(out, form == FORM_TYPE ? admin_type_name(value) : value);
+    }
+    bytes_put_text(out, form == FORM_BYTES ? " bytes\n" : "\n");
+}
+
+/* Formats a getmsg or getdlqmsg reply. Appends the message's fields to out, and its body to
+ * `body`. Returns true if the fields include a dead-letter reason, which only a topic message
+ * carries. */
+static bool
+put_message(const struct json_object *fields, struct bytes *out, struct bytes *body)
+{
     const struct json_member *msg = json_find(fields, "msg");
     struct json_object inner;
+    bool has_reason = false;
     json_object_init(&inner);
     for (size_t i = 0; i < fields->count; i++) {
         const struct json_member *m = &fields->members[i];
         if (m->type == JSON_NUMBER || slice_equal(m->key, slice_from_text("id")))
-            put_message_field(m, &head);
+            put_message_field(m->key, m->value, out);
     }
     if (msg != NULL && reply_parse(msg->value, &inner)) {
         for (size_t i = 0; i < inner.count; i++) {
             const struct json_member *m = &inner.members[i];
-            if (!slice_equal(m->key, slice_from_text("id")) &&
-                !slice_equal(m->key, slice_from_text("body")))
-                put_message_field(m, &head);
+            if (slice_equal(m->key, slice_from_text("body")))
+                json_unescape_loosely(m->value, body);
+            else if (!slice_equal(m->key, slice_from_text("id")))
+                put_message_field(m->key, m->value, out);
         }
-        bytes_put_u8(&head, '\n');
-        json_unescape_loosely(reply_text(&inner, "body"), &body);
+        has_reason = json_find(&inner, "dead_reason") != NULL;
     }
-    ctl_write(stdout, slice_of(head.data, head.size));
-    ctl_write_body(slice_of(body.data, body.size));
-    bytes_fini(&head);
-    bytes_fini(&body);
     json_object_fini(&inner);
+    return has_reason;
+}
+
+/* Appends the reason and the time of the newest "dead" event in a history reply. */
+static void
+put_dead_event(const struct json_object *history, struct bytes *out)
+{
+    char at_ms[21] = "";
+    char reason[32] = "";
+    struct bytes csv = {0};
+    json_unescape_loosely(reply_text(history, "csv"), &csv);
+    bytes_put_u8(&csv, 0);
+    char *rest = NULL;
+    for (char *row = strtok_r((char *)csv.data, "\n", &rest); row != NULL;
+         row = strtok_r(NULL, "\n", &rest))
+        if (strstr(row, ",dead,") != NULL &&
+            sscanf(row, "%20[0-9],dead,%31[^,]", at_ms, reason) != 2)
+            reason[0] = '\0';
+    bytes_fini(&csv);
+    if (reason[0] == '\0')
+        return;
+    put_message_field(slice_from_text("dead_reason"), slice_from_text(reason), out);
+    put_message_field(slice_from_text("dead_at"), slice_from_text(at_ms), out);
 }
 
 static void
@@ -192,14 +256,9 @@ put_request(const char *cmd, const char *id, struct bytes *out)
     json_object_end(&w);
 }
 
-typedef void print_reply_cb(const struct json_object *fields);
-
-/* Sends one request and prints the reply. */
+/* Sends one request. Prints `text`, or the fields of the reply if `text` is NULL. */
 static enum ctl_exit
-run_request(const struct options *o,
-            struct slice request,
-            print_reply_cb *print_cb,
-            const char *text)
+run_request(const struct options *o, struct slice request, const char *text)
 {
     struct admin a;
     if (!utf8_is_valid(request))
@@ -210,25 +269,8 @@ run_request(const struct options *o,
     if (code == CTL_DONE && (o->is_json || text != NULL))
         ctl_reply(o, a.reply, slice_from_text(text != NULL ? text : ""));
     else if (code == CTL_DONE)
-        print_cb(&a.fields);
+        print_fields(&a.fields);
     admin_end(&a);
-    return code;
-}
-
-static enum ctl_exit
-run_cmd(const struct options *o,
-        const char *cmd,
-        const char *id,
-        print_reply_cb *print_cb,
-        const char *text)
-{
-    struct bytes request = {0};
-    enum ctl_exit code = admin_check_id(o, id);
-    if (code != CTL_DONE)
-        return code;
-    put_request(cmd, id, &request);
-    code = run_request(o, slice_of(request.data, request.size), print_cb, text);
-    bytes_fini(&request);
     return code;
 }
 
@@ -238,14 +280,104 @@ admin_command(const struct options *o,
               const char *id,
               const char *text)
 {
-    return run_cmd(o, cmd, id, print_fields, text);
+    struct bytes request = {0};
+    enum ctl_exit code = admin_check_id(o, id);
+    if (code != CTL_DONE)
+        return code;
+    put_request(cmd, id, &request);
+    code = run_request(o, slice_of(request.data, request.size), text);
+    bytes_fini(&request);
+    return code;
+}
+
+/* Sends a request about one message with admin_exchange(). */
+static enum ctl_exit
+exchange_about(struct admin *a, const char *cmd, const char *id)
+{
+    struct bytes request = {0};
+    put_request(cmd, id, &request);
+    enum ctl_exit code = admin_exchange(a, slice_of(request.data, request.size));
+    bytes_fini(&request);
+    return code;
+}
+
+/* Replaces the reply in `a` with the history of a message. If the history is unavailable, prints
+ * nothing and returns false. */
+static bool
+fetch_history(struct admin *a, const char *id)
+{
+    ctl_silence(a->options, true);
+    enum ctl_exit code = exchange_about(a, "history", id);
+    ctl_silence(a->options, false);
+    return code == CTL_DONE && reply_code(&a->fields) == 0;
+}
+
+/* Reports that msg get or dlq get has not found a message. If the other one of these commands
+ * would find it, the error names that command. */
+static enum ctl_exit
+fail_not_found(struct admin *a, const char *id, bool wants_dead)
+{
+    if (!fetch_history(a, id) || slice_equal(reply_text(&a->fields, "state"),
+                                             slice_from_text("dead")) == wants_dead)
+        return ctl_fail(a->options, CTL_NOT_FOUND, "there is no such message");
+    return ctl_fail(a->options, CTL_NOT_FOUND,
+                    "the message is %s dead letter: use '%s get %s'",
+                    wants_dead ? "not a" : "a", wants_dead ? "msg" : "dlq", id);
+}
+
+/* Prints the message in the latest reply as its fields, an empty line and its body. The reply
+ * does not say why a dead letter has failed, so that is taken from the message's history. */
+static void
+print_message(struct admin *a, const char *id, bool is_dead)
+{
+    struct bytes out = {0};
+    struct bytes body = {0};
+    bool has_reason = put_message(&a->fields, &out, &body);
+    if (is_dead && fetch_history(a, id)) {
+        struct bytes text = {0};
+        if (!has_reason)
+            put_dead_event(&a->fields, &out);
+        json_unescape_loosely(reply_text(&a->fields, "text"), &text);
+        if (text.size > 0)
+            put_message_field(slice_from_text("failure"),
+                              slice_of(text.data, text.size), &out);
+        bytes_fini(&text);
+    }
+    bytes_put_u8(&out, '\n');
+    ctl_write(stdout, slice_of(out.data, out.size));
+    ctl_write_body(slice_of(body.data, body.size));
+    bytes_fini(&body);
+    bytes_fini(&out);
+}
+
+/* Implements msg get and dlq get. */
+static enum ctl_exit
+get_message(const struct options *o, const char *id, bool is_dead)
+{
+    struct admin a;
+    enum ctl_exit code = admin_check_id(o, id);
+    if (code != CTL_DONE)
+        return code;
+    code = admin_begin(&a, o);
+    if (code == CTL_DONE)
+        code = exchange_about(&a, is_dead ? "getdlqmsg" : "getmsg", id);
+    if (code == CTL_DONE && reply_code(&a.fields) == FAILURE_NO_MESSAGE)
+        code = fail_not_found(&a, id, is_dead);
+    else if (code == CTL_DONE && reply_code(&a.fields) != 0)
+        code = ctl_fail_refused(o, &a.fields);
+    else if (code == CTL_DONE && o->is_json)
+        ctl_reply(o, a.reply, slice_of(NULL, 0));
+    else if (code == CTL_DONE)
+        print_message(&a, id, is_dead);
+    admin_end(&a);
+    return code;
 }
 
 enum ctl_exit
 ctl_msg_get(const struct options *o, int argc, char **argv)
 {
     (void)argc;
-    return run_cmd(o, "getmsg", argv[0], print_message, NULL);
+    return get_message(o, argv[0], false);
 }
 
 enum ctl_exit
@@ -256,8 +388,7 @@ ctl_msg_add(const struct options *o, int argc, char **argv)
     if (!o->is_binary && !utf8_is_valid(slice_from_text(argv[0])))
         return ctl_fail(o, CTL_USAGE, "the body is not UTF-8 text: use --binary");
     publish_text(o, "addmsg", slice_from_text(argv[0]), &request);
-    enum ctl_exit code =
-        run_request(o, slice_of(request.data, request.size), print_fields, NULL);
+    enum ctl_exit code = run_request(o, slice_of(request.data, request.size), NULL);
     bytes_fini(&request);
     return code;
 }
@@ -273,7 +404,7 @@ enum ctl_exit
 ctl_dlq_get(const struct options *o, int argc, char **argv)
 {
     (void)argc;
-    return run_cmd(o, "getdlqmsg", argv[0], print_message, NULL);
+    return get_message(o, argv[0], true);
 }
 
 enum ctl_exit

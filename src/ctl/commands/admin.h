@@ -50,6 +50,10 @@ enum ctl_exit admin_request_remote(const struct options *o,
  * returns CTL_USAGE. */
 enum ctl_exit admin_check_id(const struct options *o, const char *id) MUST_USE;
 
+/* Returns the static name of a body type, such as "text" for "1". Returns `number` itself if the
+ * type is unknown. */
+struct slice admin_type_name(struct slice number);
+
 /* Sends {"cmd":cmd}, with "id" unless id is NULL, and returns the exit code. On
  * success, prints the raw reply with --json. Otherwise prints text, or one field per
  * line if text is NULL. */

@@ -17,6 +17,7 @@
 #define ID_BYTES      36
 /* The length of "2026-", which is omitted so that a row fits in 80 columns. */
 #define YEAR_BYTES    5
+#define TYPE_COLUMN   4 /* The index of the body's type in MESSAGES and DEAD_LETTERS. */
 #define CELLS_MAX     GRID_COLUMNS_MAX
 
 /* Describes the columns of a CSV reply, with their JSON names and table headers. */
@@ -55,8 +56,15 @@ static const struct columns COUNTERS = {
     0,
     {"time", "messages", "publishers", "subscribers", "saved_sessions",
      "administrators", "unacknowledged", "dead_letter", "delayed", "durable"},
-    {"time (UTC)", "messages", "pubs", "subs", "saved", "adms", "unacked", "dead",
-     "delay", "durable"}};
+    /* Two columns are omitted so that a row fits in 80 columns. */
+    {"time (UTC)", "messages", "pubs", "consumers", NULL, NULL, "in flight", "dead",
+     "delayed", "durable"}};
+/* The labels that stats live prints for the columns of COUNTERS. */
+static const char *const LIVE_LABELS[CELLS_MAX] = {
+    NULL,        "messages",       "publishers",
+    "consumers", "saved sessions", "administrators",
+    "in flight", "dead letters",   "delayed",
+    "durable"};
 static const struct columns USAGE = {"records",
                                      9,
                                      1u << 6 | 1u << 7,
@@ -131,7 +139,9 @@ put_cell(struct listing *l, size_t column, struct slice cell)
         grid_put_text(&l->grid, text);
         return;
     }
-    grid_put(&l->grid, cell);
+    bool is_message = l->columns == &MESSAGES || l->columns == &DEAD_LETTERS;
+    grid_put(&l->grid,
+             is_message && column == TYPE_COLUMN ? admin_type_name(cell) : cell);
 }
 
 /* Adds one CSV line. Missing cells are empty, and the last cell may contain commas. */
@@ -352,8 +362,8 @@ print_live(const struct options *o, const struct json_object *fields)
         struct slice cell = slice_of(at, (size_t)(stop - at));
         if (json_number_size(cell) == cell.size && cell.size > 0)
             json_put_raw(&w, COUNTERS.names[i], cell);
-        bytes_printf(&text, "%s%-16s %.*s", text.size > 0 ? "\n" : "",
-                     COUNTERS.names[i], (int)cell.size, (const char *)cell.data);
+        bytes_printf(&text, "%s%-16s %.*s", text.size > 0 ? "\n" : "", LIVE_LABELS[i],
+                     (int)cell.size, (const char *)cell.data);
         at = comma != NULL ? comma + 1 : end;
     }
     json_object_end(&w);

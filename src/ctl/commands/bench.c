@@ -321,8 +321,8 @@ check_queue(const struct options *o)
     if (!would_consume && !would_deliver)
         return CTL_DONE;
     (void)snprintf(question, sizeof question,
-                   "The queue is in use: messages %llu, subscribers %llu. Consume the "
-                   "messages, and publish to the subscribers?",
+                   "The queue is in use: messages %llu, consumers %llu. Consume the "
+                   "messages, and publish to the consumers?",
                    (unsigned long long)n[LIVE_MESSAGES], (unsigned long long)others);
     return ctl_confirm(o, question) ? CTL_DONE : CTL_USAGE;
 }

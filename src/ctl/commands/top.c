@@ -155,7 +155,7 @@ put_rate(struct grid *g, bool is_known, uint64_t value)
 static void
 put_queues(struct top *t, size_t width, struct bytes *out)
 {
-    static const char *const headers[] = {"queue", "messages", "unacked", "dead",
+    static const char *const headers[] = {"queue", "messages", "in flight", "dead",
                                           "in/s",  "acked/s",  "clients"};
     static const char *const counts[] = {"messages", "unacknowledged", "dead_letter"};
     struct json_object document, q;

@@ -197,6 +197,47 @@ START_TEST(node_sample_yields_the_expected_problem)
 }
 END_TEST
 
+/* Returns true if the cause or the advice of a problem contains `words`. */
+static bool
+mentions(enum problem_kind kind, uint64_t count, const char *words)
+{
+    const struct queue_sample queue = {.missed = count, .dead_elsewhere = count};
+    const struct node_sample node =
+        HEALTH([HEALTH_BACKLOG_MISSING] = count, [HEALTH_DISK_FREE_BYTES] = GIB,
+               [HEALTH_DISK_LOSS_BYTES] = MIB);
+    struct problem_text s;
+    problem_text_init(&s, kind,
+                      &(struct problem_subject){
+                          .queue = &queue,
+                          .node = &node,
+                          .growing = {{"a", MIB}, {count > 1 ? "b" : NULL, MIB}}});
+    bytes_put_slice(&s.cause, slice_of(s.next.data, s.next.size));
+    bytes_put_u8(&s.cause, 0);
+    bool is_found = strstr((const char *)s.cause.data, words) != NULL;
+    problem_text_fini(&s);
+    return is_found;
+}
+
+static const struct {
+    enum problem_kind kind;
+    const char *singular;
+    const char *plural;
+} NUMBERS[] = {
+    {PROBLEM_MISSED, "The message was", "The messages were"},
+    {PROBLEM_MISSED, "the message again", "the messages again"},
+    {PROBLEM_DEAD_LETTERS, "It was moved", "They were moved"},
+    {PROBLEM_DEAD_LETTERS, "return it", "return them"},
+    {PROBLEM_BACKLOG_MISSING, "the segment from", "the segments from"},
+    {PROBLEM_DISK_FILLING, "that queue", "those queues"},
+};
+
+START_TEST(a_problem_text_agrees_with_its_count)
+{
+    ck_assert(mentions(NUMBERS[_i].kind, 1, NUMBERS[_i].singular));
+    ck_assert(mentions(NUMBERS[_i].kind, 2, NUMBERS[_i].plural));
+}
+END_TEST
+
 START_TEST(problem_keeps_its_start_time_until_it_ends)
 {
     const struct cluster_sample healthy = {.is_serving = true, .has_disk_space = true};
@@ -298,6 +339,7 @@ suite_problems(void)
     tcase_set_timeout(tc, 60);
     tcase_add_loop_test(tc, queue_sample_yields_the_expected_problem, 0, ROWS(QUEUES));
     tcase_add_loop_test(tc, node_sample_yields_the_expected_problem, 0, ROWS(NODES));
+    tcase_add_loop_test(tc, a_problem_text_agrees_with_its_count, 0, ROWS(NUMBERS));
     tcase_add_test(tc, problem_keeps_its_start_time_until_it_ends);
     tcase_add_test(tc, disk_filling_ends_only_well_above_its_threshold);
     tcase_add_test(tc, the_forecast_ignores_compaction_snapshots_and_single_steps);
