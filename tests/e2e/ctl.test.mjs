@@ -115,6 +115,7 @@ function optionValues(commands) {
   for (const c of commands)
     for (const [, option, value] of ctl([...words(c), "--help"]).stdout.matchAll(/^  --([a-z-]+)(?: (\S+))? *(?: {2}|\n)/gm))
       values[option] = value === undefined ? null : value.includes("|") ? value.split("|")[0] : "1";
+  values.state = "waiting"; // The help lists the values of this option in its description.
   return values;
 }
 
