@@ -118,6 +118,8 @@ test("a follower exports no per-queue gauges", async () => {
 test("the alert rules and the dashboard use existing metrics with the correct types", async () => {
   cluster.ctl(leader.id, "topic", "create", "news");
   cluster.ctl(leader.id, "subscription", "create", "cms", "--topic", "news");
+  cluster.ctl(leader.id, "key", "create", "limited", "max-links=5", "--allow", "news:publish");
+  await scrapeUntil(leader, (now) => now.get("holdfast_quota_limit").samples.length > 0);
   const all = new Map();
   for (const node of cluster.info.nodes)
     for (const [name, family] of await scrape(node)) {
