@@ -82,7 +82,8 @@ caller_may_see(const struct command *command, const struct queue *q)
             caller_has(command, ACCESS_TO_SEE, q->subscription->topic->name));
 }
 
-/* Adds a check to the grant, unless it is there already because the command is retried. */
+/* Records a passed permission check in the grant, so that grant_is_valid() can repeat
+ * it later. Skips a check that an earlier attempt of the command has already recorded. */
 static void
 record_check(struct grant *grant, uint8_t permissions, const char *name)
 {

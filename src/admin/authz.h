@@ -26,8 +26,9 @@ bool caller_has(const struct command *command, uint8_t permissions, const char *
 /* Returns true if the caller may see q. Permission to see a topic includes its
  * subscriptions. */
 bool caller_may_see(const struct command *command, const struct queue *q);
-/* Checks permissions like caller_has(), and records the check in command->grant. If the check fails, replies with
- * FAILURE_DENIED, frees the command and returns false. */
+/* Checks permissions like caller_has(), and records the check in command->grant so that
+ * caller_recheck() can repeat it. If the check fails, replies with FAILURE_DENIED,
+ * frees the command and returns false. */
 bool
 caller_require(struct command *command, uint8_t permissions, const char *name) MUST_USE;
 
@@ -35,12 +36,14 @@ caller_require(struct command *command, uint8_t permissions, const char *name) M
  * Returns NULL for the operator, or if the caller's access key or queue no longer exists. */
 struct tenant *command_tenant(const struct command *command);
 
-/* Returns true if the grant's credential is still valid on this node and still passes
- * every check that caller_require() has recorded in the grant. */
+/* Returns true if a command may continue. Its credential must still be valid on this
+ * node, and must still pass every permission check that caller_require() has recorded
+ * in `grant`. */
 bool grant_is_valid(const struct node *n, const struct grant *grant);
-/* Checks that the caller of a command that has waited may still run it. Call it before each
- * further step that has an effect or is expensive. On failure, sends an error reply, frees
- * the command and returns false. */
+/* Repeats the authorization of a command that has been waiting, because its credential
+ * or permissions may have been revoked meanwhile. Call it before each further step that
+ * has an effect or is expensive. On failure, sends an error reply, frees the command
+ * and returns false. */
 bool caller_recheck(struct command *command) MUST_USE;
 
 #endif

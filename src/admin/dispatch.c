@@ -169,7 +169,9 @@ command_request_leader(const struct command *parent,
 {
     struct command *command = command_new(parent->node, done_cb, done_ctx);
     assert(parent->own_queue ==
-           NULL); /* A WebSocket client's identity cannot be forwarded. */
+           /* The parent must not come from a WebSocket client that logged in to a
+            * queue, because such a login cannot be forwarded to the leader. */
+           NULL);
     if (parent->login != NULL)
         command_set_login(command, &parent->login->given);
     command->actor = parent->actor;
@@ -380,7 +382,8 @@ tick_scanning(struct dispatcher *e, uint64_t now_ms)
                          "leadership was lost while the command was reading messages "
                          "from the disk: run it again");
         } else if (retry_cb == command_run && command_is_abandoned(command)) {
-            /* A command that restarts from the beginning has had no effect yet. */
+            /* A command that is retried with command_run() has had no effect yet, so it
+             * is safe to abandon it. */
             command_fail(command, EXIT_FAILED, "the client has disconnected");
         } else if (replica_is_transferring(replica)) {
             list_push_back(&e->scanning, &command->link);
@@ -401,8 +404,8 @@ is_idempotent(const struct command *command)
            (def->routing == COMMAND_AT_LEADER_IF_ANY || def->allows_control);
 }
 
-/* Routes a forwarded command again, so that it does not keep waiting for a former
- * leader that may be unable to reply. The command must be idempotent. */
+/* Sends a forwarded command to the current leader again, because the former leader may
+ * never reply. The command must be idempotent. */
 static void
 redispatch(struct dispatcher *e, struct command *command)
 {

@@ -10,9 +10,9 @@
  * disconnects, the job counts against its access key's limit until the command ends, so
  * disconnecting does not allow a client to start more work.
  *
- * Operators, whose keys have the admin permission on *, and the other access keys have separate
- * limits and are scheduled separately. Tenants can therefore neither fill the operators' slots nor
- * delay their commands. */
+ * An operator is an access key with the admin permission on *. The jobs of operators
+ * are limited and scheduled separately from those of all other keys. Tenants can
+ * therefore neither fill the operators' slots nor delay their commands. */
 #include "admin/http_dispatch.h"
 
 #include "admin/authz.h"
@@ -143,8 +143,9 @@ chunk_cb(void *ctx, enum status st, struct bytes *chunk)
     send_next(job);
 }
 
-/* Closes the connection of a long command or a download if `grant` is no longer valid. The
- * job then ends as it does after any disconnect. Returns false if the job is revoked. */
+/* Closes the client's connection if the credential or permissions of its long command
+ * or download were revoked. The job then ends as it does after any disconnect. Returns
+ * false if this call or an earlier one has closed the connection. */
 static bool
 enforce(struct http_job *job, const struct grant *grant)
 {
@@ -243,9 +244,9 @@ is_running(const struct http_job *job)
     return !is_watch(job) && job->state != JOB_WAITING;
 }
 
-/* Returns true if requests of the two forms count against the same limit. Event streams
- * and control connections each have a limit of their own, so that they cannot cause an
- * operator's requests to be rejected. */
+/* Returns true if requests of the forms a and b count against the same limit. Event
+ * streams, commands of control connections, and ordinary requests have three separate
+ * limits, so that the first two cannot cause an operator's requests to be rejected. */
 static bool
 shares_limit(enum admin_request_form a, enum admin_request_form b)
 {
@@ -273,9 +274,11 @@ has_capacity(const struct http_dispatcher *d,
     return own < max && all < LIMIT_ADMIN_SHARES * max;
 }
 
-/* Returns the job's class, which is below JOB_CLASSES. Each class has its own limit on running
- * jobs. Control connections have separate classes, because during an outage their commands all wait
- * for a leader, and an operator must still be able to diagnose the node. */
+/* Returns the job's scheduling class, a number below JOB_CLASSES. The class depends on
+ * whether the caller is an operator, and on whether it uses a control connection. Each
+ * class has its own limit on running jobs. During an outage, the commands of control
+ * connections all wait for a leader, and must not keep an operator from diagnosing the
+ * node. */
 static unsigned
 class_of(const struct http_job *job)
 {

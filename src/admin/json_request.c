@@ -172,8 +172,8 @@ read_fields(struct command *command, const struct json_object *o, bool is_wss)
     return wrong == NULL;
 }
 
-/* Returns true if a WebSocket client may run the command. Only a control connection has
- * no queue of its own. */
+/* Returns true if a WebSocket client may run the command. own_queue is the queue to
+ * which the client logged in, and is NULL on a control connection. */
 static bool
 is_allowed(const struct command *command)
 {

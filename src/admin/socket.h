@@ -40,13 +40,15 @@ struct command_login {
     struct access_key key; /* Has no permissions until caller_admit() succeeds. */
 };
 
-/* The credential and permissions on which a command was allowed. A command that waits, and
- * a download that follows its reply, end when these no longer hold (authz.h). */
+/* The credential of a command's caller, and the permission checks that it has passed. A
+ * waiting command or a download ends when the credential no longer passes those checks
+ * (authz.h). */
 struct grant {
     struct credential credential;
     uint32_t queue; /* For a queue password, the number of its queue. */
-    /* For each permission check that the caller has passed, the mask of permissions
-     * followed by the NUL-terminated name. */
+    /* One entry for each permission check that the caller has passed. An entry is one
+     * byte with the permission mask, followed by the NUL-terminated name that was
+     * checked. */
     struct bytes checks;
 };
 
@@ -142,16 +144,17 @@ void command_request_leader(const struct command *parent,
                             const char *const *argv,
                             void (*done_cb)(void *ctx, struct command *command),
                             void *done_ctx);
-/* Runs a {"argv":[...]} line with a COMMAND_HERE command on a peer, with all permissions. Calls
- * done_cb like command_request_leader(). */
+/* Runs a command on the node `peer` with all permissions. `line` has the form
+ * {"argv":[...]} and must name a COMMAND_HERE command, which is not forwarded to the
+ * leader. Calls done_cb like command_request_leader(). */
 void control_request_peer(struct node *n,
                           uint64_t peer,
                           const char *line,
                           void (*done_cb)(void *ctx, struct command *command),
                           void *done_ctx);
-/* Counts the command as an admin job of its caller (broker/admin_jobs.h) until it completes. Does
- * nothing if the command is already counted. If the caller's quota is exhausted, sends an error
- * reply, frees the command and returns false. */
+/* Counts the command against its caller's quota max-admin-jobs (broker/admin_jobs.h)
+ * until it completes. Does nothing if the command is already counted. If the quota is
+ * exhausted, sends an error reply, frees the command and returns false. */
 bool command_begin_job(struct command *command) MUST_USE;
 /* Returns true if the command's client is known to have disconnected. That is never known for a
  * command that another node has forwarded. */
@@ -159,12 +162,12 @@ bool command_is_abandoned(const struct command *command);
 /* Takes ownership of the command. When the batch commits, calls then_cb or sends the
  * reply. Fails the command if leadership is lost or the deadline passes first. */
 void command_wait_batch(struct command *command, uint64_t batch);
-/* Returns true if the caller can continue with the command after a scan of messages
- * (broker/scan.h) has returned `status`. If `status` is ST_AGAIN, ST_TIMEOUT or ST_IO,
+/* Handles `status`, the result of a scan of messages (broker/scan.h). Returns true if
+ * the command's handler can continue. If `status` is ST_AGAIN, ST_TIMEOUT or ST_IO,
  * this function takes ownership of the command, discards the command's output and
  * returns false. After ST_AGAIN, the dispatcher calls retry_cb in the next event loop
- * iteration, or fails the command if its deadline is near or its caller has too many jobs. After ST_TIMEOUT or ST_IO,
- * the command fails. */
+ * iteration, or fails the command if its deadline is near or its caller has too many
+ * jobs. After ST_TIMEOUT or ST_IO, the command fails. */
 bool command_has_scanned(struct command *command,
                          enum status status,
                          void (*retry_cb)(struct command *command)) MUST_USE;

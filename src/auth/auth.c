@@ -1,6 +1,6 @@
-/* Verifies logins and delays the replies to those that fail. A failure is held for at most
- * THROTTLE_MAX_MS, and a connection has only one login, so the rate of new connections
- * bounds the number of pending failures. */
+/* Verifies logins and delays the replies to those that fail. Such a reply is delayed
+ * for at most THROTTLE_MAX_MS, and a connection has only one login. The rate of new
+ * connections therefore bounds the number of delayed replies. */
 #include "auth/auth.h"
 
 #include "auth/throttle.h"

@@ -122,8 +122,8 @@
 /* File descriptors that clients cannot use. They are reserved for files, peers,
  * operators and health checks. */
 #define LIMIT_RESERVED_DESCRIPTORS 320
-/* Of the descriptors for clients, this many are reserved for the admin port, but at most a
- * sixteenth. */
+/* The number of file descriptors that are reserved for the admin port. The reserve is
+ * taken from the descriptors for clients, and is at most a sixteenth of them. */
 #define LIMIT_ADMIN_DESCRIPTORS    64
 
 /* The maximum number of unauthenticated connections per node and per source address. */
@@ -165,8 +165,9 @@
 /* How long clients wait for a new leader during a failover. It is also how long a
  * leader waits for an unreachable follower that has clients connected to it. */
 #define LIMIT_FAILOVER_WAIT_MS 10000
-/* Without max-deliveries, a message is dead-lettered when this many consumers in extended mode
- * were lost while they had no other message. */
+/* Without max-deliveries, a message is dead-lettered after this many solo losses. In a
+ * solo loss, a consumer in extended mode disappears while this message is its only one
+ * in flight (broker/isolation.h). */
 #define LIMIT_SOLO_LOSSES      3
 #ifndef LIMIT_BODY_REF_BYTES /* The simulator uses smaller values. */
 /* If a follower forwarded a message body of at least this size to the leader, the
@@ -200,9 +201,9 @@
  * nothing for this long. */
 #define LIMIT_STREAM_STUCK_MS    30000
 
-/* Limits of a node's admin port per access key. The limits for all access keys together
- * are LIMIT_ADMIN_SHARES times as high. They apply separately to the keys with and without the
- * admin permission on *. */
+/* The following limits of a node's admin port apply to each access key. The limits for
+ * all access keys together are LIMIT_ADMIN_SHARES times as high. Keys with the admin
+ * permission on * are counted separately from all other keys. */
 /* The maximum number of admin requests that await a reply. Further requests are
  * rejected. */
 #define LIMIT_ADMIN_REQUESTS 256

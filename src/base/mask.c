@@ -77,8 +77,9 @@ email_size(struct slice text)
     return size > at + 1 ? size : 0;
 }
 
-/* Returns how many leading bytes of text must be masked, or 0. text is not empty, and
- * word_size is the size of the word with which it begins. */
+/* Returns how many leading bytes of `text` must be masked, or 0. `text` must not be
+ * empty. word_size is the size of its first word, or 0 if it does not begin with a
+ * word. */
 static size_t
 masked_size(struct slice text, size_t word_size)
 {

@@ -101,8 +101,9 @@ bool option_read_number(const char *text, uint64_t *ret_number) MUST_USE;
 
 #define FILTER_TEXT "text="
 
-/* Returns a pointer to the term FILTER_TEXT in the value of --filter, or NULL if `filter` is NULL
- * or has no such term. The term's value is the entire rest of the filter, including commas. */
+/* Finds the term "text=" in `filter`, the value of --filter, and returns a pointer to
+ * it. Returns NULL if `filter` is NULL or has no such term. The term extends to the end
+ * of the filter, so its value may contain commas. */
 const char *option_filter_text(const char *filter);
 
 /* Checks text against the type, range and choices of p. If it is invalid, writes a

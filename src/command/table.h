@@ -69,8 +69,8 @@ struct command_def {
     enum command_routing routing;
     struct command_permission permission;
     bool allows_websocket; /* True if WebSocket clients may run it. */
-    /* True if a control connection may run it. The command must be idempotent, because it
-     * is repeated after a failover. */
+    /* True if the command may run on a WebSocket control connection. It must then be
+     * idempotent, because it is repeated after a failover. */
     bool allows_control;
     /* The reply, as a list of fields or as the name of a shared schema. If both are
      * NULL, the reply is an empty object. */

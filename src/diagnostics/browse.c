@@ -231,8 +231,9 @@ put_message_cb(void *ctx, struct message *m)
     return SCAN_CONTINUE;
 }
 
-/* Returns true if some segment of q has both delayed and ready messages. The numbers of
- * waiting, delayed and retrying messages are then estimates. */
+/* Returns true if the counts of q's waiting, delayed and retrying messages are only
+ * estimates. That is the case if a backlog segment on disk has both delayed and ready
+ * messages. */
 static bool
 has_estimated_totals(const struct queue *q, uint64_t now_ms)
 {

@@ -27,7 +27,8 @@ struct search {
     enum browse_state state;
     /* The text to find in the id, message key, body or reason. Empty matches all. */
     struct slice match;
-    /* Further conditions, or NULL. Only its reasons, before_ms, key and text apply. */
+    /* Further conditions that a message must meet, or NULL. Only the fields reasons,
+     * before_ms, key and text are used. */
     const struct bulk *filter;
     /* If not NULL, the page is also appended to this buffer as text for a terminal. */
     struct bytes *text;

@@ -1,5 +1,6 @@
-/* Builds the rows that describe consumers. The leases of each poller are counted here, when
- * an operator asks, so that the broker needs no counters for them. */
+/* Builds the rows that describe consumers. A poller is an SQS or SMQ consumer, which
+ * has no session. Its leases are counted here, when an operator requests a report, so
+ * that the broker needs no counters for them. */
 #include "diagnostics/consumers.h"
 
 #include "base/mem.h"
@@ -11,10 +12,10 @@
 
 #include <stdlib.h>
 
-/* A poller without leases is listed for this long after its last request. That is longer
- * than a long poll can wait. */
+/* A poller without leases is listed for this long after its last request. The time
+ * exceeds the longest wait of a long poll, so a waiting poller is always listed. */
 #define POLLER_IDLE_MS 60000
-/* The maximum number of a queue's leases that are attributed to pollers in one report. */
+/* A report looks up the pollers of at most this many leases of a queue. */
 #define LEASES_SCANNED 100000
 
 struct consumer_row

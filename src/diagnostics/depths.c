@@ -1,8 +1,9 @@
-/* Stores one ring of samples for each queue that is not empty. The state and the history
- * both order their queues by number, so sampling merges the two sequences in one pass.
+/* Stores one ring buffer of samples for each queue that has recently had messages. The
+ * replicated state and the history both order their queues by number, so sampling
+ * merges the two sequences in one pass.
  *
- * Only values that a follower can read are recorded. The depth is not divided into ready
- * and delayed messages, because only the leader counts delayed messages. */
+ * Only values that a follower can read are recorded. The depth is not divided into
+ * ready and delayed messages, because only the leader counts delayed messages. */
 #include "diagnostics/depths.h"
 
 #include "base/mem.h"
@@ -72,7 +73,9 @@ depths_fini(struct depths *d)
         ring = drop(d, ring);
 }
 
-/* Stores a sample. The first sample of a step replaces the values of an earlier hour. */
+/* Stores the highest values of one step (time interval) of the history. The step's
+ * first sample overwrites the values that the ring buffer still has from an earlier
+ * hour. */
 static void
 store(uint32_t *stored, const uint64_t *sample, bool is_first)
 {

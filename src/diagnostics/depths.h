@@ -3,8 +3,9 @@
  *
  * Every node samples its own copy of the replicated state once per second, whether it
  * leads or follows. A new leader therefore already has the history, and nothing is added
- * to the log. Each step of the history stores the highest values of its samples. A step
- * without a sample is reported as not measured. The history is lost at a restart.
+ * to the log. The history is divided into steps of 15 seconds, and each step stores the
+ * highest values of its samples. A step without a sample is reported as not measured.
+ * The history is lost at a restart.
  *
  * A queue needs about 4 KiB while it has had a message within the last hour, and no memory
  * otherwise. Core thread only. */
@@ -19,9 +20,9 @@
 
 struct depths {
     struct tree queues; /* The queues that have a history, ordered by queue number. */
-    /* Steps are numbered from 1970, and a step's position in every ring is its number
-     * modulo DEPTHS_STEPS. This ring has the number of the step that each position
-     * currently holds. */
+    /* The number of the step that each position of the ring buffers currently holds.
+     * Steps are time intervals that are numbered from 1970, and a step's position is
+     * its number modulo DEPTHS_STEPS. */
     uint64_t steps[DEPTHS_STEPS];
 };
 

@@ -414,8 +414,8 @@ look_ahead(struct problem_text *s, const struct problem_subject *of)
            "Acknowledge or dead-letter the in-flight messages that block their keys.");
 }
 
-/* Explains why consumers do not reduce the number of waiting messages, if the cause is not that
- * they are too slow. Returns false if there is no such cause. */
+/* Explains why a queue's messages are not being consumed, if delivery is paused,
+ * blocked or failing. Otherwise writes nothing and returns false. */
 static bool
 explain_stall(struct problem_text *s, const struct problem_subject *of)
 {
@@ -466,7 +466,8 @@ explain_dead(struct problem_text *s, const struct problem_subject *of)
                  "with 'holdfastctl msg purge --queue NAME'.");
 }
 
-/* Names the largest group of the queue's contents, and the action that makes it smaller. */
+/* Explains what fills the queue, such as dead letters, retrying messages or
+ * deduplication ids, and recommends how to reduce it. */
 static void
 explain_contents(struct problem_text *s, const struct problem_subject *of)
 {
@@ -624,7 +625,8 @@ dominant(const struct groups *groups)
                : NULL;
 }
 
-/* Describes the reason that more than half of the newest dead letters share, if there is one. */
+/* If more than half of the newest dead letters have the same failure reason, describes
+ * that reason. */
 static void
 put_dominant_reason(struct problem_text *s, const struct problem_subject *of)
 {

@@ -18,7 +18,8 @@ struct problem_subject {
     const struct queue_sample *queue;
     const char *name; /* The queue's name, or NULL if `queue` is NULL. */
     const struct state *state;
-    /* The session that queue->slowest_session names, or NULL if it has ended. */
+    /* The session with the queue's oldest in-flight message (queue->slowest_session),
+     * or NULL if that session has ended. */
     const struct session *slowest;
     /* The affected queue if the caller may read its message keys and dead-letter
      * reasons, and NULL otherwise. */

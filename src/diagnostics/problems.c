@@ -23,9 +23,9 @@
 #define WAIT_MS                 MINUTE_MS
 #define BACKLOG_MS              (5 * MINUTE_MS)
 #define GROWTH_MESSAGES         10
-/* Failed deliveries are a problem when nothing was acknowledged for this long after them. With
- * the usual scrape and evaluation intervals of 15 seconds, the alert then fires within a
- * minute. */
+/* Failed deliveries become a problem if no message is acknowledged within this time.
+ * With Prometheus's usual scrape and evaluation intervals of 15 seconds, the alert then
+ * fires within a minute of the failures. */
 #define FAILING_MS              15000
 #define MANY_DEAD_LETTERS       20
 /* A past event counts as a problem for this long. */
@@ -156,11 +156,10 @@ is_recent(uint64_t then_ms, uint64_t now_ms)
     return then_ms != 0 && sample_age_ms(then_ms, now_ms) < RECENT_MS;
 }
 
-/* Returns the severity of "deliveries-failing".
- *
- * Failures of one or two messages are only a warning, because a quiet queue acknowledges nothing
- * even if its consumers are healthy. The exception is that other messages wait behind them
- * because of their message key. */
+/* Returns the severity of "deliveries-failing". Failures of only one or two messages
+ * are a warning, because a quiet queue may have no other messages to acknowledge. Such
+ * failures are critical only if several messages with the same ordered key wait behind
+ * the failing ones. */
 static enum severity
 failing_severity(const struct queue_sample *f, uint64_t now_ms)
 {
@@ -180,8 +179,9 @@ failing_severity(const struct queue_sample *f, uint64_t now_ms)
  * "growing" and "backlog" when it is critical.
  *
  * A consumer that uses short polling has no session or waiting poll, so a recent delivery also
- * counts as proof of a consumer. Such a consumer receives nothing while a retrying message blocks
- * the others with its key. */
+ * counts as proof of a consumer. "no-consumer" is not raised while a retrying message
+ * may block the other messages with its key, because a polling consumer would then get
+ * no deliveries. */
 static void
 check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {

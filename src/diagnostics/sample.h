@@ -44,8 +44,9 @@ struct queue_sample {
     bool is_delivery_paused;  /* True after `queue pause`. */
     /* The number of deduplication ids, which count towards max-messages-memory. */
     uint64_t dedup_ids;
-    /* The next fields describe the deliveries that have failed since the last ack, as in struct
-     * failures. They are zero if there are none, and while delivery is paused. */
+    /* The following fields describe the deliveries that have failed since the queue's
+     * last ack (struct failures in broker/failures.h). They are zero if no delivery has
+     * failed, and while delivery is paused. */
     uint64_t failed;
     uint64_t failure_events;
     uint64_t failed_messages;
@@ -106,8 +107,10 @@ enum health {
     HEALTH_CLOCK_BEHIND_MS,
     /* The error code of the quota that has recently caused the most rejections, or 0. */
     HEALTH_QUOTA_CODE,
-    HEALTH_QUOTA_TENANT, /* The number of the tenant that exceeded it, or 0 if it is unknown. */
-    HEALTH_QUOTA_OTHERS, /* How many other pairs of tenant and quota had rejections. */
+    /* The tenant that exceeded that quota, or 0 if it is unknown. */
+    HEALTH_QUOTA_TENANT,
+    /* The number of other (tenant, quota) pairs with rejections. */
+    HEALTH_QUOTA_OTHERS,
     HEALTH_COUNT
 };
 

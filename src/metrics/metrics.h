@@ -100,8 +100,9 @@ struct metrics_quota {
     struct tenant_name tenant;
     enum quota_id quota;
     uint64_t usage; /* 0 if this node does not report it. */
-    uint64_t
-        limit; /* Above QUOTA_MAX if it is not a number or this node does not report it. */
+    /* The tenant's quota. The value is above QUOTA_MAX if the quota is automatic or
+     * unlimited, or if this node does not report it. */
+    uint64_t limit;
     uint64_t rejected;
 };
 

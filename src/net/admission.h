@@ -110,8 +110,8 @@ void admission_leave(struct admission *a, struct admission_entry *entry);
 /* Calls evict_cb for each evicted connection of `thread`. Must run on that thread. */
 void admission_run_evictions(struct admission *a, unsigned thread);
 
-/* Moves the socket of an authenticated connection to another pool. If that pool is full, evicts
- * one of its unauthenticated connections. */
+/* Moves the count of an authenticated connection's descriptor from the pool `from` to
+ * the pool `to`. If `to` is full, evicts one of its unauthenticated connections. */
 void admission_move_socket(struct admission *from, struct admission *to);
 /* Returns true if a new connection needs no eviction. */
 bool admission_has_capacity(const struct admission *a);

@@ -12,7 +12,8 @@
 #define SECRET_ALPHABET "abcdefghijkmnpqrstuvwxyz23456789"
 #define SHOWN_BYTES     4
 
-/* Shortens an id that may be a secret, because a client may have swapped the two. */
+/* Truncates an id that looks like a generated secret. A client may have swapped its id
+ * and its secret, and the log must not reveal the secret. */
 static void
 hide_secret(char *id)
 {

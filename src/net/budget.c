@@ -1,4 +1,4 @@
-/* Creates and frees the tenants of a network thread's budget. */
+/* Creates and frees the records that count each tenant's memory on a network thread. */
 #include "net/budget.h"
 
 #include "base/mem.h"

@@ -29,7 +29,8 @@ struct backlog {
 
 /* The connections of one tenant that wait for memory, in order of arrival. */
 struct waiters {
-    /* Links the tenant into a list of struct thread_budget while `conns` is not empty. */
+    /* While `conns` is not empty, links the tenant into thread_budget.input_waiters or
+     * thread_budget.reply_waiters. */
     struct list_node in_budget;
     struct list conns;
 };
@@ -73,8 +74,8 @@ struct thread_budget {
     /* The bytes of pending requests and of reservations for long incomplete messages
      * (conn_input_limit.c). */
     uint64_t pending_bytes;
-    /* If budget_request_load() exceeds this limit, each client of that tenant may have only one
-     * pending request. */
+    /* The budget for pending requests, in bytes. If a tenant's budget_request_load()
+     * exceeds it, each of the tenant's clients may have only one pending request. */
     uint64_t pending_request_max;
     struct list input_waiters; /* The tenants that wait for request memory. */
     /* The tenant in input_waiters that had the lowest pending_bytes at the end of the last
@@ -107,8 +108,8 @@ struct budget_tenant *budget_get_tenant(struct thread_budget *s, uint64_t number
  * s->unauthenticated. */
 void budget_put_tenant(struct thread_budget *s, struct budget_tenant *t);
 
-/* Appends a connection's node to a tenant's waiters, and links the tenant into `tenants` if
- * necessary. */
+/* Appends a connection's list node to w, a tenant's list of waiting connections. If the
+ * tenant is not yet in `tenants`, the thread's list of waiting tenants, adds it. */
 static inline void
 waiters_add(struct list *tenants, struct waiters *w, struct list_node *node)
 {
@@ -141,10 +142,9 @@ budget_request_load(const struct thread_budget *s, const struct budget_tenant *t
     return budget_load(s->pending_bytes, t->pending_bytes);
 }
 
-/* Returns true if the thread's memory budget for requests has space for `more`
- * additional bytes of the tenant. `more` is capped at half of the budget for this check. Without
- * the cap, a message that is long compared with the budget would have to wait until no
- * other request is pending. */
+/* Returns true if the tenant may use `more` additional bytes of the thread's budget for
+ * requests. The check caps `more` at half of the budget. Without the cap, a very long
+ * message would have to wait until no other request is pending. */
 static inline bool
 budget_has_capacity(const struct thread_budget *s,
                     const struct budget_tenant *t,
@@ -170,17 +170,18 @@ budget_has_smaller_waiter(const struct thread_budget *s, const struct budget_ten
            s->smallest_waiter->pending_bytes < t->pending_bytes;
 }
 
-/* Returns true if the tenant must free request memory for a waiting connection, which is one of
- * its own or belongs to a smaller tenant. */
+/* Returns true if a connection is waiting for request memory that this tenant should
+ * free. That is the case if the connection belongs to this tenant, or to one that uses
+ * less request memory. */
 static inline bool
 budget_must_yield(const struct thread_budget *s, const struct budget_tenant *t)
 {
     return budget_is_waiting(t) || budget_has_smaller_waiter(s, t);
 }
 
-/* Returns true if the tenant's clients may pipeline requests. Returns false if its request budget
- * is exhausted or it must yield memory. Each client must then receive its
- * pending replies before it is read from again. */
+/* Returns true if the tenant's clients may pipeline requests. Returns false if the
+ * tenant's request budget is exhausted, or if budget_must_yield() is true. The thread
+ * then reads from a client only after sending all of its pending replies. */
 static inline bool
 budget_is_free(const struct thread_budget *s, const struct budget_tenant *t)
 {

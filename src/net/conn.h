@@ -85,7 +85,8 @@ struct conn {
     bool is_broken : 1;
     bool is_counted : 1; /* True if the close was counted in closes_total. */
     bool has_slot : 1;   /* True if the connection is counted in queue->connections. */
-    bool has_tenant_slot : 1; /* True if `tenant` is charged a slot (net/slots.h). */
+    /* True if the connection counts against its tenant's max-connections (net/slots.h). */
+    bool has_tenant_slot : 1;
     bool write_wants_read : 1;
     bool read_wants_write : 1;
     /* The source address key, set at the first login request. */
@@ -101,8 +102,8 @@ struct conn {
     /* The time at which the unanswered liveness probe was sent, or 0 if there is
      * none. */
     uint64_t probed_ms;
-    /* The time from which the client's silence counts towards its consumer timeout, as
-     * of the last check. */
+    /* The start of the client's silence, as of the last check of the consumer timeout.
+     * Delays that the node has caused do not count as silence. */
     uint64_t silent_since_ms;
     /* The time of the next check of the consumer timeout, or 0 if the connection has no
      * such timeout. */
@@ -114,7 +115,9 @@ struct conn {
     size_t window_bytes;
     /* A reference to the tenant whose budget is charged for the connection. Never NULL. */
     struct budget_tenant *tenant;
-    uint64_t login_tenant;  /* The tenant that was predicted for the login request. */
+    /* The tenant that this thread expects for the pending login, before the leader has
+     * verified the credentials (conn_tenant.c). */
+    uint64_t login_tenant;
     struct admission *pool; /* The pool that counts the descriptor. */
     /* The entry in admission control, or NULL once the client is authenticated. */
     struct admission_entry *admission;
@@ -155,7 +158,8 @@ struct conn {
 void conn_start(struct arrival *a);
 /* Recomputes the deadlines of all connections after a timeout setting has changed. */
 void conn_set_all_deadlines(struct worker *w);
-/* Calls protocol.check_access() for every connection whose protocol is running. */
+/* Makes every connection that has started its protocol check whether its credential is
+ * still valid (protocol.check_access()). */
 void conn_check_all_access(struct worker *w);
 /* Closes all connections immediately, without sending anything. cause is logged. */
 void conn_drop_all(struct worker *w, const char *cause);

@@ -43,9 +43,9 @@ conn_drop_slow(struct conn *c, const char *reason)
 
 /* Selects the connections that may be evicted. */
 struct victims {
-    uint64_t
-        tenant_min_bytes; /* The connection's tenant has at least this much output. */
-    uint64_t since_ms;    /* The client has read nothing since this time. */
+    /* The connection's tenant has at least this much pending output. */
+    uint64_t tenant_min_bytes;
+    uint64_t since_ms; /* The client has read nothing since this time. */
 };
 
 static bool
@@ -66,7 +66,7 @@ largest_tenant_output(const struct thread_budget *s)
     return max;
 }
 
-/* Returns the largest output_bytes among the selected connections. */
+/* Returns the largest output_bytes among the connections that v selects for eviction. */
 static size_t
 largest_output(const struct worker *w, const struct victims *v)
 {
@@ -95,8 +95,9 @@ drop_largest(struct worker *w, uint64_t max_bytes, size_t min, const struct vict
     }
 }
 
-/* Each pass scans all connections. To evict many at once, it includes the tenants and the
- * connections that are nearly as large as the largest. */
+/* Each pass of the loop scans all connections. To need few passes, it evicts not only
+ * the largest connection of the largest tenant, but also the connections and tenants
+ * that have nearly as much pending output. */
 void
 conn_evict(struct worker *w, uint64_t max_bytes)
 {

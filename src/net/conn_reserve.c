@@ -68,7 +68,8 @@ conn_grant_reservations(struct worker *w)
 {
     struct list *tenants = &w->budget.reply_waiters;
     struct list_node *node = tenants->head.next;
-    /* Each step either passes a tenant or removes a waiting connection. */
+    /* The loop is bounded, because each iteration either skips a tenant or removes one
+     * waiting connection. */
     while (node != &tenants->head) {
         struct list_node *previous = node->prev;
         if (!grant(w,

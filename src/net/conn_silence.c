@@ -14,9 +14,10 @@
 #include "base/minmax.h"
 #include "net/socket.h"
 
-/* A suspension is noticed only from the next check on, so up to one interval between
- * checks can count as silence. Clients send a heartbeat after a third of the timeout,
- * which leaves enough time for that. */
+/* If the node's process is suspended, only the lateness of the next check reveals that.
+ * Up to one interval between checks can therefore wrongly count as the client's
+ * silence. Clients send a heartbeat after a third of the timeout, so they stay within
+ * the timeout even then. */
 #define CHECKS_PER_TIMEOUT 4
 
 static uint64_t
@@ -40,16 +41,17 @@ conn_watch_silence(struct conn *c)
     conn_set_deadline(c);
 }
 
-/* Returns true if the node does not read from the connection, unless the client caused
- * that by not reading its output. */
+/* Returns true if the node has stopped reading from the connection for its own reasons.
+ * A pause does not count if the client has caused it by not reading its output. */
 static bool
 is_paused_by_node(const struct conn *c)
 {
     return c->stream.is_input_closed || (c->is_stalled && !c->is_blocked);
 }
 
-/* The connection is dropped without a close frame. The client is not reading, and the
- * broker would have to wait for the output to be flushed. */
+/* Drops the connection of a consumer that has timed out. No close frame is sent,
+ * because the client is probably not reading, and its messages would stay in flight
+ * until the output was flushed. */
 static void
 time_out(struct conn *c)
 {

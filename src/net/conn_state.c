@@ -38,7 +38,8 @@
 #include <unistd.h>
 
 #define FLUSH_MS         10000 /* The time allowed for sending the remaining output. */
-/* The total time in CONN_FLUSH and CONN_LINGER if the client's credential is revoked. */
+/* If a client's credential is revoked, its connection may spend at most this long in
+ * CONN_FLUSH and CONN_LINGER together. */
 #define REVOKED_MS       500
 #define MS_A_SECOND      1000u
 /* A connection that paused reading at a limit resumes when its usage has fallen to that

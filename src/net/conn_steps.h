@@ -114,11 +114,13 @@ void conn_check_login(struct conn *c, struct request *r);
 
 /* Implements stream_ops.admit(). */
 bool conn_admit(struct conn *c, uint64_t tenant);
-/* Sets r->code to FAILURE_QUOTA_CONNECTIONS if the login would authenticate the connection, and
- * its tenant has no free slot. */
+/* Checks max-connections before the login r is sent to the leader. If the connection is
+ * still unauthenticated and the expected tenant is at that quota, sets r->code to
+ * FAILURE_QUOTA_CONNECTIONS. */
 void conn_check_login_quota(struct conn *c, struct request *r);
-/* Admits an unauthenticated connection whose login has received the reply r. If the tenant has no
- * free slot, changes the reply so that it closes the connection. */
+/* Counts a connection against its tenant's max-connections when the leader has accepted
+ * its login r. If the tenant is at that quota, changes the reply so that it closes the
+ * connection. */
 void conn_admit_login(struct conn *c, struct request *r);
 
 /* --- conn_output_limit.c --- */
@@ -171,7 +173,8 @@ void conn_set_state(struct conn *c, enum conn_state state);
 void conn_advance(struct conn *c, enum admission_phase phase);
 /* Ends the limits for unauthenticated connections. Further calls do nothing. */
 void conn_leave_admission(struct conn *c);
-/* Releases the connection's slot in its tenant's quota, if it has one. */
+/* Stops counting the connection against its tenant's max-connections, if it was
+ * counted. */
 void conn_release_tenant_slot(struct conn *c);
 /* Removes c from the list of connections that wait for request memory, if it is in that list. */
 void conn_leave_wait_list(struct conn *c);

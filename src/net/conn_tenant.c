@@ -23,7 +23,8 @@ get_keys(const struct conn *c)
     return s->keys_cb == NULL ? NULL : s->keys_cb(s->keys_ctx);
 }
 
-/* Returns the tenant's quotas. They are all automatic if the tenant is not a known access key. */
+/* Returns the tenant's quotas. If the tenant is not a known access key, every quota is
+ * QUOTA_AUTO. */
 static struct quotas
 quotas_of(const struct conn *c, uint64_t tenant)
 {
@@ -61,7 +62,8 @@ move_budget(struct conn *c, struct budget_tenant *to)
     budget_put_tenant(s, from);
 }
 
-/* Moves a connection that has taken a slot out of the admin port's reserved descriptors. */
+/* Moves a connection from the admin port's reserved descriptors to the pool for all
+ * clients. Called when the connection starts to count against max-connections. */
 static void
 leave_reserve(struct conn *c)
 {
@@ -140,7 +142,9 @@ conn_admit_login(struct conn *c, struct request *r)
         return;
     r->reply.after = AFTER_CLOSE;
     if (r->login->publish.body != NULL)
-        return; /* The message was stored, so the reply must still confirm it. */
+        /* The login included a message, which the leader has stored. The reply must
+         * confirm it. */
+        return;
     r->reply.code = FAILURE_QUOTA_CONNECTIONS;
     /* The client never learns the id of a new consumer session. End that session at once, so
      * that other consumers get the messages that were assigned to it. */

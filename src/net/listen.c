@@ -141,8 +141,9 @@ log_evictions(struct acceptor *a)
     a->evicted_total = evicted_total;
 }
 
-/* Returns the pool for the listener's next connection. If the admin port's reserve is full, the
- * admin port uses free descriptors of the clients before it evicts a connection. */
+/* Returns the descriptor pool for the listener's next connection. The admin port
+ * prefers its own reserve. If the reserve is full, it uses a free descriptor of the
+ * clients' pool. If both are full, it evicts a connection from the reserve. */
 static struct admission *
 choose_pool(const struct listener *l)
 {

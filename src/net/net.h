@@ -68,8 +68,8 @@ struct net_options {
     /* Called on a network thread when core_box becomes non-empty. */
     void (*wakeup_cb)(void *ctx);
     void *wakeup_ctx;
-    /* Returns a new reference to the current access keys, and is called on network threads. If it
-     * is NULL, all quotas are automatic. */
+    /* Returns a new reference to the current access keys. Network threads call it. If
+     * keys_cb is NULL, every quota is QUOTA_AUTO. */
     struct access_keys *(*keys_cb)(void *ctx);
     void *keys_ctx;
 };
@@ -135,7 +135,8 @@ struct net_counts {
     uint64_t received_bytes_total; /* Socket bytes, including TLS overhead. */
     uint64_t sent_bytes_total;
     uint64_t dropped_slow_total;
-    /* Excludes WebSocket logins to queues, which the leader's core thread checks. */
+    /* Failed authentications by protocol. Failed WebSocket logins to queues are not
+     * included, because the leader's core thread counts those. */
     uint64_t auth_failures_total[AUTH_PROTOCOLS];
     /* Memory used by output that clients have not read. */
     uint64_t pending_output_bytes;

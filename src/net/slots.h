@@ -29,10 +29,10 @@ void slots_fini(struct slots *s);
 /* Returns true if the tenant could take a slot now. `limit` is a result of quota_limit(). */
 bool slots_has_capacity(struct slots *s, uint64_t tenant, uint64_t limit);
 
-/* Takes a slot for the tenant. `limit` is a result of quota_limit(). If `previous` is not NULL, the
- * connection already has a slot of that other tenant, which is released on success.
- *
- * Returns false without a change if the limit is reached or no slot is free. */
+/* Takes a slot for the tenant. `limit` is its max-connections, as returned by
+ * quota_limit(). If `previous` is not NULL, it names another tenant whose slot the
+ * connection occupies, and that slot is released on success. Returns false without a
+ * change if the limit is reached or no slot is free. */
 bool slots_take(struct slots *s,
                 uint64_t tenant,
                 uint64_t limit,

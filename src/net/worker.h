@@ -38,8 +38,9 @@ struct net_shared {
     void *keys_ctx;
     struct tls tls;
     struct queue_cache queue_cache;
-    /* The two pools of descriptors. A connection of the admin port begins in admin_reserve if
-     * possible, and moves to `admission` when it takes one of the `slots`. */
+    /* The descriptor pools for all clients and for the admin port. A connection to the
+     * admin port starts in admin_reserve if possible. It moves to `admission` when it
+     * starts to count against its tenant's max-connections in `slots`. */
     struct admission admission;
     struct admission admin_reserve;
     struct slots slots;

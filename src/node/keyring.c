@@ -22,7 +22,8 @@ keyring_fini(struct keyring *k)
     (void)pthread_mutex_destroy(&k->lock);
 }
 
-/* Every node starts with suspended keys, which is not worth a log event. */
+/* Logs that the node has stopped or resumed accepting access keys. Every node starts
+ * without accepting them, so the end of that initial suspension is not logged. */
 static void
 log_suspension(struct keyring *k, bool is_suspended)
 {

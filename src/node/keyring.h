@@ -13,18 +13,20 @@ struct keyring {
     struct access_keys *keys;
     /* The state's access_version when `keys` was built. Core thread only. */
     uint64_t version;
-    /* True if the log reports the current suspension. Core thread only. */
+    /* True if keys.suspended was logged and keys.resumed has not followed yet. Core
+     * thread only. */
     bool has_logged_suspension;
 };
 
-/* Initializes a keyring with an empty set that is marked as suspended. */
+/* Initializes a keyring that is suspended, so it accepts no access key yet. */
 void keyring_init(struct keyring *k);
 
 /* Releases the keyring. References from keyring_get() remain valid. */
 void keyring_fini(struct keyring *k);
-/* Publishes a new set of access keys if the keys in the replicated state or one of the flags
- * have changed, or if a previous secret has expired at wall_ms. Returns true in that case.
- * The flags are those of struct access_keys. A suspended set is empty.
+/* Updates the copy of the access keys that the network threads use, and returns true if
+ * it has changed. The copy changes with the keys in the replicated state, with
+ * may_be_old and is_suspended (see struct access_keys), and when a rotated secret has
+ * expired at wall_ms. If is_suspended is true, the copy is empty.
  *
  * Call it on the core thread in every iteration, before sending RPC messages. A change
  * to an access key then takes effect before the reply that confirms it. */

@@ -178,9 +178,9 @@ is_reported(const struct state *s, const struct broker *b, const struct queue *q
             q->totals.copy_received | q->totals.failed | live.tasks | live.polls) != 0;
 }
 
-/* Stores the quotas that have something to report in `rows`, unless it is NULL, and returns their
- * number. The usage of a queue without an owner is omitted, because it has the metrics of a
- * queue. */
+/* Returns the number of (tenant, quota) pairs that have usage, a numeric limit or
+ * rejections. Stores them in `rows` unless it is NULL. A queue without an owner is a
+ * tenant too, but its usage is omitted because the queue's own metrics show it. */
 static size_t
 collect_quotas(const struct state *s, bool is_leader, struct metrics_quota *rows)
 {

@@ -99,7 +99,8 @@ struct node {
         uint64_t at_ms;  /* The time of that report, or 0 if there was none. */
         uint64_t tenant; /* The result of quota_tenant_number(). */
         enum quota_id quota;
-        uint64_t others; /* How many other pairs of tenant and quota had rejections. */
+        /* The number of other (tenant, quota) pairs with rejections. */
+        uint64_t others;
     } quota_report;
     /* The deadline for the leadership transfer, or 0 if not stopping. */
     uint64_t stop_until_ms;

@@ -140,9 +140,10 @@ watch(struct node *n)
     commit_watch_tick(&n->watch, &log, uv_hrtime());
 }
 
-/* Updates the keyring. The access keys count as possibly stale from the loss of a
- * leader until this node has applied the new leader's commit index. They are suspended
- * while the gateway has no usable leader, because they may then have been revoked. */
+/* Updates the network threads' copy of the access keys. The keys are marked as possibly
+ * stale from the loss of a leader until this node has applied the new leader's commit
+ * index. If the node is isolated from the leader, it suspends all keys, because it may
+ * have missed a revocation. */
 static void
 sync_keys(struct node *n, uint64_t wall_ms)
 {

@@ -10,8 +10,9 @@
 
 #include <stdio.h>
 
-/* The threads of the libuv pool that may read archives for tenants, and for the operator. The
- * pool has four threads, so one remains for backups and name resolution. */
+/* The maximum numbers of libuv pool threads that read archives for all tenants
+ * together, and for the operator. The pool has four threads, so one remains for backups
+ * and name resolution. */
 #define TENANT_READS   2
 #define OPERATOR_READS 1
 #define PROGRESS_MS    500
@@ -31,7 +32,8 @@ struct archive_scan {
     struct archive_scope scope;
     struct archive_scan_callbacks callbacks;
     enum task_stage stage;
-    uint64_t owner; /* The admin_job_owner() of the caller. 0 is the operator. */
+    /* The caller's tenant (admin_job_owner()), or 0 for the operator. */
+    uint64_t owner;
     uint64_t lead_count;
     /* In TASK_COMMITTING, the batch whose commit the scan waits for. In TASK_WRITING,
      * the number of the storage_poll() whose completion it waits for. */
@@ -150,8 +152,8 @@ read_next(struct archive_scan *t)
         t->stage = TASK_QUEUED;
 }
 
-/* Returns true if a pool thread is available for t. A tenant gets only one thread, however many
- * scans it has. */
+/* Returns true if a pool thread is available for the scan t. A tenant gets only one
+ * thread, however many scans it has. */
 static bool
 may_read(const struct archive_scan *t)
 {

@@ -11,8 +11,8 @@
  *
  * The open snapshot file stays readable even if it is deleted. Before step 1, the node
  * pins the segment files, which postpones their deletion (replica/backlog_pins.h). The
- * snapshot contains a state from after that moment, so none of the segments that it
- * lists can have been deleted.
+ * snapshot's state is newer than the pin, so every segment that the snapshot lists
+ * still exists.
  *
  * A backup therefore costs one snapshot, and a slow reader costs only the disk space of the
  * files that are not sent yet. Only one backup at a time can be in steps 1 to 4. */
@@ -503,9 +503,9 @@ reply_position_cb(struct command *command)
     command_done(command);
 }
 
-/* Records a download in the audit log, and replies with a log index that covers all changes
- * confirmed so far. The reply waits for the commit of the event, which also proves that this
- * node is still the leader. */
+/* Records the start of a backup or archive download in the audit log, and replies with
+ * a log index that covers all changes confirmed so far. The reply waits until the audit
+ * event is committed, which also proves that this node is still the leader. */
 void
 handle_backup_position(struct command *command)
 {

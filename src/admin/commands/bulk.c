@@ -229,7 +229,8 @@ command_bulk_task(struct command *command, enum task_kind kind)
         .max = (uint32_t)o->count,
         .text = job->bulk.text,
     };
-    /* If the command has waited for the disk, the task now replaces it as the job. */
+    /* A command that had to read from the disk counts against max-admin-jobs. The new
+     * task counts too, so release the command's charge first. */
     admin_job_end(b, &command->charge);
     command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
 }

@@ -6,14 +6,16 @@
 #include "admin/commands/task.h"
 #include "broker/operate.h"
 
-/* The memory that the key and text of a parsed --filter point to. */
+/* Storage for a parsed --filter. The message key and the failure text in struct bulk
+ * point into it. */
 struct filter_storage {
     char terms[128 + 2 * LIMIT_KEY_BYTES + LIMIT_REASON_BYTES];
     struct slice text;
 };
 
-/* Parses --filter, if the command has it, into bulk. The caller sets bulk->states first. If the
- * filter is invalid, sends an error reply, frees the command and returns false. */
+/* Parses the command's --filter option, if it has one, and stores the conditions in
+ * `bulk`. The caller must set bulk->states first. If the filter is invalid, sends an
+ * error reply, frees the command and returns false. */
 bool command_read_bulk_filter(struct command *command,
                               struct bulk *bulk,
                               struct filter_storage *storage) MUST_USE;

@@ -18,7 +18,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The arguments of a creation, and the credentials that it generates. */
+/* The arguments of a create or declare command, and the credentials that it generates. */
 struct creation {
     struct command *command;
     enum queue_kind kind;
@@ -203,7 +203,9 @@ handle_create(struct command *command)
 
 /* --- Declarations --- */
 
-/* Reports an option whose requested value, if any, differs from the actual value. */
+/* Adds an option to the reply of a declare command if the requested value differs from
+ * that of the existing object. `requested` is NULL if the command does not have the
+ * option. */
 static void
 compare_option(struct command *command,
                struct json_writer *w,

@@ -28,7 +28,8 @@ redrive_one_as_task(struct command *command, const struct queue *q, struct messa
                                    .credential = command->grant.credential,
                                    .max = 1,
                                    .only = m};
-    /* If the command has waited for the disk, the task now replaces it as the job. */
+    /* A command that had to read from the disk counts against max-admin-jobs. A new
+     * task counts too, so release the command's charge first. */
     admin_job_end(b, &command->charge);
     if (m->state != MESSAGE_WAITING)
         command_fail(command, EXIT_REFUSED,
@@ -145,8 +146,9 @@ handle_dlq_purge(struct command *command)
 struct groups_job {
     uint32_t queue;    /* The queue's number. */
     uint64_t until_ms; /* When the scan stops, on the node's monotonic clock. */
-    uint32_t
-        step_end; /* The value of reasons.scanned at which the current step ends. */
+    /* The current call of groups_step() ends when reasons.scanned reaches this
+     * value. */
+    uint32_t step_end;
     bool has_seen;
     struct uuid seen; /* The last id that an earlier step has visited. */
     struct reasons reasons;
@@ -211,8 +213,8 @@ reply_groups(struct command *command, const struct queue *q, bool is_complete)
     command_reply_query(command);
 }
 
-/* Scans the next dead letters, newest first. Other work runs while the command waits for a
- * barrier between two steps. */
+/* Scans the next GROUPS_STEP_MESSAGES dead letters, newest first. The command then
+ * waits for a log barrier before it continues, so that other work can run in between. */
 static void
 groups_step(struct command *command)
 {

@@ -10,9 +10,9 @@
  * error reply, frees the command and returns false. */
 bool key_quotas_read(struct command *command, struct quotas *quotas) MUST_USE;
 
-/* Adds the JSON members "node" and "quotas", which have the tenant's limits, usage and
- * rejections, and appends the same as a table to the command's text. Omits the usage that this
- * node does not know. */
+/* Writes the tenant's limits, usage and rejections as the JSON member "quotas", and
+ * this node as the member "node". Appends the same data as a table to the command's
+ * text. Omits the usage that this node does not know. */
 void
 key_quotas_show(struct command *command, struct json_writer *w, const struct tenant *t);
 

@@ -204,7 +204,8 @@ refuse_change(struct command *command,
                      "node %llu cannot be added: another member has that address", id);
 }
 
-/* Records a step of a change in the audit log. `next` is the member list after the step. */
+/* Records one step of a membership change in the audit log. `next` is the member list
+ * after that step. */
 static void
 audit_step(struct node *n,
            const struct rlog_change *change,
@@ -251,7 +252,8 @@ take_step(struct command *command, struct rlog_change *change)
         replica_transfer(command->node->replica, 0, node_now_ms()) == ST_OK)
         log_event(LOG_INFO, "leader.step_down", "to=0 cause=removal");
     if (state == RLOG_CHANGE_STEP) {
-        /* The audit event cannot be added during a leadership transfer. */
+        /* Each step needs an audit event, which the broker cannot log during a
+         * leadership transfer. The step therefore waits until the transfer has ended. */
         enum status st = replica_is_transferring(r)
                              ? ST_AGAIN
                              : rlog_change_members(log, &next, &index);
@@ -448,7 +450,8 @@ handle_cluster_invite(struct command *command)
     json_put_text(&w, "ca", slice_of(ca.data, ca.size));
     json_object_end(&w);
     bytes_fini(&ca);
-    /* The reply contains the cluster token, so it waits until the audit event is committed. */
+    /* The reply reveals the cluster token, so it is sent only after the audit event of
+     * the invitation is committed. */
     const struct node_event event = {
         .action = EVENT_INVITE, .node = id, .address = command->args[1]};
     command_wait_batch(command, broker_audit_node(replica_broker(n->replica), &event));

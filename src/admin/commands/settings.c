@@ -107,8 +107,9 @@ read_target(struct command *command, const char *name, uint64_t *ret_number)
     return true;
 }
 
-/* Resolves the value of dead-letter-queue for a comparison, which needs no permission on
- * the named queue. An unknown name gives a number that no queue has. */
+/* Converts a requested value of dead-letter-queue to a queue number, so that it can be
+ * compared with the current value. This needs no permission on the named queue. Returns
+ * 0 for an empty name, and UINT64_MAX for an unknown name. */
 static uint64_t
 compared_target(const struct command *command, const char *name)
 {
@@ -313,7 +314,8 @@ describe(struct command *command,
     bytes_fini(&notes);
 }
 
-/* command_read_settings() checks the second permission of a GUARD_TARGET setting. */
+/* A GUARD_TARGET setting also requires the publish permission on the queue that its
+ * value names. command_read_settings() checks that permission. */
 struct setting_permission
 command_setting_permission(const struct queue *q, enum setting_id id)
 {

@@ -21,8 +21,9 @@ struct setting_permission command_setting_permission(const struct queue *q,
 
 enum settings_use {
     SETTINGS_TO_APPLY,
-    /* The values are only compared with those of an existing queue. The queue that
-     * dead-letter-queue names then need not exist or be accessible to the caller. */
+    /* The values are only compared with those of an existing queue. The target of
+     * dead-letter-queue therefore does not have to exist, and the caller needs no
+     * permission on it. */
     SETTINGS_TO_COMPARE,
 };
 
@@ -33,10 +34,11 @@ bool command_read_settings(struct command *command,
                            enum queue_kind kind,
                            enum settings_use use,
                            struct record_settings_set *ret_set) MUST_USE;
-/* Adds delete-unused-secs=0 to the settings of a plain queue if they include a limit and do not
- * include delete-unused-secs. Otherwise a client could wait until the queue is deleted, and have
- * AMQP create it again without the limit. delete_unused_secs is the value that would apply
- * without this call. */
+/* Turns off the automatic deletion of a plain queue that gets a limit. If `set`
+ * includes a limit but not delete-unused-secs, adds delete-unused-secs=0 to it.
+ * Otherwise a client could wait until the queue is deleted, and have AMQP create it
+ * again without the limit. delete_unused_secs is the value that would apply without
+ * this call. */
 void command_protect_limits(struct record_settings_set *set,
                             uint64_t delete_unused_secs);
 /* Updates filter from --kinds and --prefix, where present, and validates it. On

@@ -22,7 +22,8 @@ admin_begin(struct admin *a, const struct options *o)
     json_object_init(&a->fields);
     if (!o->state->is_client)
         return CTL_DONE;
-    /* A command that supports only WebSocket selects its queue with the URL path. */
+    /* --queue is allowed only for a command that has no transport other than WebSocket.
+     * It then selects the path of the URL. */
     if (o->queue != NULL && command_transports(o->state->command) != ON_WSS)
         return ctl_fail(o, CTL_USAGE,
                         "--queue requires --socket, because a WebSocket login is bound "

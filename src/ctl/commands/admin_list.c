@@ -172,7 +172,8 @@ listing_put(struct listing *l, struct slice line)
     l->rows++;
 }
 
-/* Returns true if the CSV line passes the condition on the failure text, which is its last cell. */
+/* Returns true if l->text is NULL, or matches the failure text in the last cell of the
+ * CSV line. */
 static bool
 is_selected(const struct listing *l, struct slice line)
 {

@@ -4,9 +4,11 @@
 
 #include "ctl/cli/options.h"
 
-/* Appends the terms of --filter to a request as JSON members, each preceded by a comma.
- * key= is always allowed, and reason= and older= require is_dead. Appends nothing
- * without --filter. If is_dead is true, skips the term text=, which the WebSocket requests do not have. Prints an error and returns CTL_USAGE if the filter is invalid. */
+/* Appends the terms of --filter, if any, to a request as JSON members, each preceded by
+ * a comma. is_dead is true if the request selects dead letters. The term key= is always
+ * allowed, but reason= and older= require is_dead. The WebSocket requests have no field
+ * for text=, so that term is skipped if is_dead is true. Prints an error and returns
+ * CTL_USAGE if the filter is invalid. */
 enum ctl_exit
 filter_put(const struct options *o, bool is_dead, struct bytes *out) MUST_USE;
 

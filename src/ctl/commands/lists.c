@@ -14,9 +14,10 @@ enum cell {
     CELL_NUMBER,   /* Shown as "-" if it is missing. */
     CELL_OPTIONAL, /* A text that is shown as "-" if it is missing. */
     CELL_DURATION, /* Milliseconds, or "-" if missing. */
-    CELL_YES,      /* A boolean that is normally true, so "NO" is capitalized. */
-    CELL_FLAG,     /* A boolean that is shown as "yes" or "-". */
-    CELL_TIME,     /* Milliseconds since 1970, or "-" if missing. */
+    /* A boolean that is shown as "yes" or "NO". False is unusual, so it stands out. */
+    CELL_YES,
+    CELL_FLAG, /* A boolean that is shown as "yes" or "-". */
+    CELL_TIME, /* Milliseconds since 1970, or "-" if missing. */
 };
 
 struct column {

@@ -187,9 +187,10 @@ amqp_link_denial(const struct amqp_link *link)
                              : "The access key may not consume from this queue.");
 }
 
-/* Returns true if the connection is anonymous or its access key may permit the link. Only
- * the broker knows whether the name is a subscription's dead-letter queue, so it gets the
- * result for both cases in link->verdict. */
+/* Returns true if the connection is anonymous or its access key may permit the link.
+ * The permission depends on whether the link's queue is a subscription's dead-letter
+ * queue, which only the broker knows. link->verdict therefore gets the results for both
+ * cases, and the broker makes the final decision. */
 static bool
 is_permitted(const struct amqp *a, struct amqp_link *link)
 {

@@ -79,7 +79,8 @@ next_part(struct slice *rest)
     return part;
 }
 
-/* Sends the outcome. id is the access key id that the client has claimed, or is empty. */
+/* Sends the SASL outcome frame. id is the access key id that the client has claimed, or
+ * is empty. */
 static void
 conclude(struct amqp *a, struct slice id, bool is_valid)
 {

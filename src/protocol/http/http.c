@@ -54,8 +54,9 @@ put_rpcs(struct http_thread_context *t)
         t->options.put_cb(t->options.put_context, &t->rpcs);
 }
 
-/* src/net pauses an authenticated connection long before its tenant reaches the limit on pending
- * bytes, but it cannot do so for the first request of a connection. */
+/* Implements http_io.admit_cb. src/net limits a tenant's pending bytes by pausing its
+ * authenticated connections. That cannot stop the first request of a new connection, so
+ * this function also checks the limit. */
 static unsigned
 admit_cb(void *ctx, uint32_t key, size_t large_bytes)
 {

@@ -51,8 +51,9 @@ struct http_conn {
     /* True if the core thread may still have state for this connection. */
     bool needs_close_signal;
     bool is_revoked;
-    /* The number of the access key that the connection is charged to, or KEY_NONE. It differs
-     * from `credential` if another key's request was rejected since. */
+    /* The number of the access key whose max-connections counts this connection, or
+     * KEY_NONE. It differs from credential.key if the latest request used another key
+     * and was rejected. */
     uint32_t charged_key;
     struct credential
         credential; /* The credential of the latest authenticated request. */
@@ -257,8 +258,9 @@ static void
 send_admin_request(struct http_conn *c, struct admin_request *q, struct http_io *io)
 {
     size_t large_bytes = q->text.size > LIMIT_HTTP_SMALL_BYTES ? q->text.size : 0;
-    /* A streamed response was admitted before its first chunk, and the metrics listener has no
-     * access keys. */
+    /* Skip admission for the later steps of a streamed response, which was admitted
+     * before its first chunk. Also skip it on the metrics listener, which has no access
+     * keys. */
     const struct access_key *key =
         c->is_open || io->keys == NULL
             ? NULL
@@ -291,8 +293,9 @@ send_api_request(struct http_conn *c,
         return;
     }
     if (status == 429) {
-        /* Respond as if the core thread had rejected the request. The connection stays open only
-         * if it is charged to the access key of an earlier request. */
+        /* Send the protocol's quota error, as if the core thread had rejected the
+         * request. The connection stays open only if an earlier request was admitted,
+         * because it then counts against that request's access key. */
         struct http_exchange rejected = exchange_of(c, NULL, io);
         api_request->code = FAILURE_QUOTA_CONNECTIONS;
         c->context->handlers[c->handler]->build_response(&rejected, api_request);
@@ -361,7 +364,9 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
     bool is_replied = reply_by_server(c->context, &x);
     if (!is_replied && c->handler != NO_HANDLER && io->keys != NULL &&
         io->keys->is_suspended) {
-        /* Clients retry after this status, but not after an error for an unknown key. */
+        /* The node accepts no access key while it is out of contact with the leader.
+         * Send 503, because clients retry after that status but not after an error for
+         * an unknown key. */
         bytes_fini(&x.saved_state);
         refuse(c, request, 503, io);
         return;
@@ -582,9 +587,10 @@ http_conn_end(struct http_conn *c, unsigned status, struct http_io *io)
     set_state(c, CONN_OVER, io);
 }
 
-/* Ends a connection whose credential is revoked. The handler of a stream gets one more step, in
- * which it finds the key invalid and completes the response. A partly received request may use
- * another credential, so it gets a status after which clients retry. */
+/* Ends a connection whose credential was revoked. If a streamed response is in
+ * progress, its handler runs once more, finds the key invalid and completes the
+ * response. A partly received request may use another credential, so it gets status
+ * 503, after which clients retry. */
 static void
 end_revoked(struct http_conn *c, struct http_io *io)
 {
@@ -631,7 +637,9 @@ http_conn_check_access(struct http_conn *c, struct http_io *io)
             end_revoked(c, io);
     } else if (c->state == CONN_DELAYED && c->is_open &&
                !http_conn_wants_output_space(c)) {
-        c->delay_ms = 0; /* The stream's next step checks the key's permissions. */
+        /* Resume the streamed response now, so that its handler checks the key's
+         * permissions. */
+        c->delay_ms = 0;
     }
 }
 

@@ -295,7 +295,8 @@ put_text_to_sign(struct signature_checker *c, const struct claim *claim)
     return slice_of(c->canonical.data + begin, c->canonical.size - begin);
 }
 
-/* Works like signature_check(), and stores what the client has claimed in *claim-> */
+/* Works like signature_check(). Also stores the parsed authentication fields of the
+ * request, such as its access key id, in `claim`. */
 static struct sqs_error
 check_claim(struct signature_checker *c,
             const struct http_exchange *x,

@@ -82,8 +82,9 @@ retry_later(struct stream *s)
 
 /* --- Login --- */
 
-/* Replies to the login or schedules another check. Returns true if the key is wrong, and false if
- * it is valid or the node has suspended all keys. */
+/* Checks the login's access key, and replies to the login. If the key is not accepted
+ * and time remains, schedules another check instead. Returns true if the key is wrong.
+ * Returns false if it is valid, or if the node currently accepts no keys at all. */
 static bool
 check_key(struct stream *s)
 {
@@ -114,7 +115,8 @@ control_conn_check_access(struct stream *s)
     access_keys_put(keys);
 }
 
-/* Reads the access key from p->object and adds any failure to *code. */
+/* Reads the access key's id and secret from the login's username and password. If they
+ * are invalid, adds the error to *code. */
 static void
 read_key(struct request_parser *p, struct access_login *ret_login, uint16_t *code)
 {
@@ -154,8 +156,9 @@ control_conn_log_in(struct stream *s, const struct ws_event *e)
         echoed = field_context(json_find(&p->object, "context"), &code);
         read_key(p, &c->login, &code);
     }
-    /* The request is RPC_REFUSED even if it succeeds, because it only carries the context
-     * and the code to the reply. */
+    /* The login is never sent to the broker. An RPC_REFUSED request is used even for a
+     * valid login, only to carry the client's "context" field and the error code to the
+     * reply. */
     c->request = request_refused(s->number, echoed, code, false);
     OPENSSL_cleanse((void *)(uintptr_t)e->payload.data, e->payload.size);
     c->retry_until_ms = s->tick->now_ms + LOGIN_WAIT_MS;
@@ -192,7 +195,7 @@ send_command(struct stream *s)
     q->login = c->login;
     bytes_put_slice(&q->text, blob_slice(c->request->admin->remote.request));
     s->is_busy = true;
-    /* The command's text is in memory twice, in the connection and in q. */
+    /* The command's text counts twice, because c->request and q each have a copy. */
     s->pending_bytes = 2 * q->text.size + sizeof *q + sizeof *c->request->admin;
     s->due_ms =
         UINT64_MAX; /* The dispatcher always replies by the command's deadline. */

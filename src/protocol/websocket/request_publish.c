@@ -247,8 +247,9 @@ read_sequence(const struct members *m, struct publish_fields *f, uint16_t *code)
         code_add(code, FAILURE_SEQUENCE);
 }
 
-/* Attributes are stored as the client wrote them, including white space. They count as at least
- * one byte for this many bytes of their text, so that padding cannot evade max-message-bytes. */
+/* Attributes are stored as the client wrote them, including white space. Their size for
+ * max-message-bytes is at least the size of that JSON text divided by this number, so
+ * that padding cannot evade the limit. */
 #define ATTRIBUTE_TEXT_PER_BYTE 8
 
 /* Validates the attributes, which must be an object of strings, and returns their

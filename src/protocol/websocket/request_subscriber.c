@@ -31,8 +31,9 @@ read_flag(const struct request_parser *p, const char *name, uint16_t *code)
     return value;
 }
 
-/* Reads the nack fields "unseen", "requeue", "retry" and "reason", which extend the base
- * protocol. The first of the first three that is present determines the outcome. */
+/* Reads the nack fields that extend the base protocol. The outcome is determined by
+ * "unseen", "requeue" or "retry", in that order of precedence. "reason" is the failure
+ * text of a retry or a rejection. */
 static void
 read_nack(struct request_parser *p,
           const struct request_source *source,

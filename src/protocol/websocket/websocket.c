@@ -314,7 +314,8 @@ tick(struct stream *s)
         now_ms + (silent_ms < PING_IDLE_MS ? PING_IDLE_MS - silent_ms : PING_IDLE_MS);
 }
 
-/* The broker checks the credentials of all other WebSocket connections. */
+/* Closes a control connection whose access key is no longer valid. The broker checks
+ * the credentials of all other WebSocket connections. */
 static void
 check_access(struct stream *s)
 {
