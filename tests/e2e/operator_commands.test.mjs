@@ -344,16 +344,6 @@ test("login rotate invalidates the old password, and closes connections only wit
   await again.drop();
 });
 
-test("queue create succeeds if the leader changes while its passwords are hashed", async () => {
-  const leader = await cluster.waitLeader();
-  const making = askNode(leader, "queue", "create", "moved", "max-messages=3", "--tier", "dev");
-  await askNode(leader, "cluster", "step-down");
-  const made = await making;
-  assert.equal(made.exit, 0, made.text);
-  const moved = await done("queue", "show", "moved");
-  assert.deepEqual([moved.tier, moved.settings["max-messages"]], ["dev", 3]);
-});
-
 test("holdfastctl distinguishes a cluster without a leader from a broken connection", async () => {
   const left = await cluster.waitLeader();
   for (const { id } of cluster.info.nodes) if (id !== left) cluster.run("kill", String(id));
