@@ -447,6 +447,7 @@ test("messages-memory-used tracks the stored messages and returns to 0", async (
     assert.equal(await used(), sum);
   }
   await ask("movetodlq", { id: made[1] });
+  sum += 80; // The dead letter now has a history with one event.
   assert.equal(await used(), sum);
   await withSubscriber(9, async (subscriber) => {
     for (const n of [1, 2]) {
