@@ -248,7 +248,7 @@ export class Admin {
         if (pools.settings.has(setting)) continue;
         const error = (await nodes.command([noun, "set", name, `${setting}=?`], EXIT_USAGE, EXIT_NOT_FOUND)).error;
         const [min, max] = /(\d+) to (\d+)/.exec(error)?.slice(1).map(Number) ?? [];
-        const words = / of (\w+(?:, \w+)*,? (?:and|or) \w+)/.exec(error)?.[1].split(/,? and |,? or |, /);
+        const words = / of ([\w-]+(?:, [\w-]+)*,? (?:and|or) [\w-]+)/.exec(error)?.[1].split(/,? and |,? or |, /);
         if (initial !== "" && max === undefined && !words) throw new Failure(`The fuzzer cannot read the range of the setting ${setting} from the error "${error}".`);
         pools.settings.set(setting, { initial, min, max, words });
       }
