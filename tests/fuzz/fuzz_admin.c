@@ -5,6 +5,7 @@
 #include "admin/http_api.h"
 #include "admin/json_request.h"
 #include "base/text.h"
+#include "node/node.h"
 #include "protocol/http/server.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -27,7 +28,8 @@ static void
 play_core(struct admin_request *q)
 {
     struct slice text = slice_of(q->text.data, q->text.size);
-    struct command *command = command_new(NULL, done_cb, q);
+    static struct node node; /* A node without a replica is enough for parsing. */
+    struct command *command = command_new(&node, done_cb, q);
     require(strcmp(q->login.secret, "secret") == 0);
     command_set_login(command, &q->login);
     if (q->form == ADMIN_REQUEST_LINE && command_read(command, text) != ST_OK)
