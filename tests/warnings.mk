@@ -8,7 +8,10 @@ marks := $(sources:%.c=$(directory)/%.ok)
 .PHONY: all
 all: $(marks)
 
+# The library's examples include its header in the way that an installed program does.
+$(directory)/src/client/examples/%.ok: includes := -I$(srcdir)/src/client
+
 $(directory)/%.ok: $(srcdir)/%.c
-	@mkdir -p $(@D) && rm -f $@ && $(CHECK) -fsyntax-only -MMD -MP -MT $@ -MF $(@:.ok=.d) $< && touch $@
+	@mkdir -p $(@D) && rm -f $@ && $(CHECK) $(includes) -fsyntax-only -MMD -MP -MT $@ -MF $(@:.ok=.d) $< && touch $@
 
 -include $(marks:.ok=.d)
