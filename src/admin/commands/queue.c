@@ -151,8 +151,8 @@ handle_show(struct command *command)
 void
 handle_queue_pause_or_resume(struct command *command)
 {
-    const struct queue *q = command_find(command, KIND_QUEUE, command->args[0]);
     bool is_pause = strcmp(command->argv[1], "pause") == 0;
+    const struct queue *q = command_find(command, KIND_QUEUE, command->args[0]);
     struct json_writer w;
     if (q == NULL)
         return;
