@@ -166,9 +166,9 @@ receive_append(struct rlog *r, uint64_t peer, struct blob *frame)
     }
     if (is_below_log(r, peer, &ae))
         return ST_OK;
-    /* The leader may still count entries that this node has lost. It ignores rejections
-     * below those entries, but not this report (rule LOST_TAIL in
-     * docs/internals/raft.md). */
+    /* The leader may still believe that this node has entries that the node has lost.
+     * The leader then ignores ordinary rejections, so the node reports the end of its
+     * log instead (rule LOST_TAIL in docs/internals/raft.md). */
     if (ae.term >= term && ae.prev_log_index > r->log.last)
         rlog_send_position(r, peer, true);
     /* Split the message so that each configuration change is the first entry of its

@@ -17,8 +17,9 @@ void access_fill_key(struct access_key *key, const struct record_access *fields)
 struct access_keys *access_keys_of(const struct state *s, uint64_t now_ms)
     __attribute__((returns_nonnull));
 
-/* Returns true if `access` replaces an existing key without changing its secret. That secret may
- * be empty, if the key was restored from a backup without secrets. */
+/* Returns true if `access` updates an existing access key and has the same secret as
+ * that key. Both secrets may be empty, because a backup can be restored without
+ * secrets. */
 bool access_keeps_secret(const struct state *s, const struct record_access *access);
 
 /* Creates an access key, or replaces the fields of the key with the same id, and ends
@@ -43,7 +44,8 @@ broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch) MUS
 bool access_denies(const struct state *s,
                    const struct queue *q,
                    const struct access_verdict *verdict);
-/* Returns true if the key has any of the permissions in `needed` on the name. */
+/* Returns true if the access key has at least one of the permissions in `needed` on the
+ * queue or topic called `name`. */
 bool access_allows(const struct state *s,
                    const struct access_key *key,
                    const char *name,

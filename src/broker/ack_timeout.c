@@ -11,7 +11,8 @@
 
 /* The minimum time between two scans of a queue's sessions. */
 #define SCAN_INTERVAL_MS         50
-/* A stalled consumer is suspended for at most 2 to this power times the ack timeout. */
+/* The suspension of a stalled consumer starts at the ack timeout and doubles with each
+ * stall, at most this many times. */
 #define SUSPENSION_DOUBLINGS_MAX 4
 
 static uint64_t
@@ -29,7 +30,9 @@ ack_timeouts_begin(struct broker *b, struct leader_queue *lq)
         LIST_FOREACH (node,
                       &CONTAINER_OF(n, struct session, in_session_order)->unacked) {
             struct message *m = CONTAINER_OF(node, struct message, in_unacked);
-            /* A suspect may have been sent long after the time of its assignment. */
+            /* A message that is suspected of crashing consumers (broker/isolation.h)
+             * may have been sent long after its recorded delivery time, so its timeout
+             * starts now. */
             uint64_t at_ms = isolation_is_suspect(m) ? 0 : msg_history_delivered_ms(m);
             m->delivered_ms = at_ms == 0 ? now_ms : min_u64(at_ms, now_ms);
         }
@@ -89,14 +92,15 @@ ack_timeout_end_stall(struct broker *b, struct consumer *consumer)
         consumer_unrestrict(b, consumer);
 }
 
-/* Requeues or dead-letters an overdue message, and returns the batch that its revocation must
- * wait for. */
+/* Requeues or dead-letters an overdue message. Returns the batch that must commit
+ * before the consumer is notified. */
 static uint64_t
 requeue_overdue(struct broker *b, struct consumer *consumer, struct message *m)
 {
     uint64_t now_ms = b->clock.time_ms;
     bool is_working = consumer->settled_ms + timeout_ms(consumer->lq) / 2 > now_ms;
-    /* Messages that time out one after another were still in flight together. */
+    /* If the consumer's previous timeout came after the delivery of m, both messages
+     * were in flight together, even if m is now its only message. */
     bool follows_timeout = consumer->timed_out_ms > m->delivered_ms;
     consumer->timed_out_ms = now_ms;
     if (!is_working && (consumer->stalls == 0 || !follows_timeout))
@@ -117,8 +121,9 @@ time_out(struct broker *b, struct consumer *consumer, struct message *m)
 {
     struct client *receiver = admin_find_receiver(m);
     struct uuid id = m->id;
-    /* A durability-0 message has no record that orders its deliveries. The next one must not
-     * overtake this one, which may still be waiting for a commit. */
+    /* No log record orders the deliveries of a durability-0 message. The delivery that
+     * has timed out may still be waiting for a commit, so the redelivery must wait for
+     * the same batch. */
     if (m->fields.durability == 0 && receiver != NULL &&
         receiver->last_required_batch > b->volatile_batch)
         b->volatile_batch = receiver->last_required_batch;

@@ -1,4 +1,5 @@
-/* Maintains the number of admin jobs of each tenant and of the node. */
+/* Counts the running admin jobs (broker/admin_jobs.h), for each tenant and for the
+ * whole node. */
 #include "broker/admin_jobs.h"
 
 #include "base/map.h"
@@ -9,7 +10,8 @@
 #include <assert.h>
 #include <string.h>
 
-/* Returns NULL if t is the operator's access key, and t otherwise. */
+/* Returns t, or NULL if t counts as the operator because it has the admin permission on
+ * "*" and no limit on admin jobs. */
 static struct tenant *
 unless_operator(struct tenant *t)
 {
@@ -87,7 +89,8 @@ admin_job_end(struct broker *b, struct admin_job *job)
     if (job->owner == 0)
         return;
     struct tenant *t = find_tenant(b->state, job);
-    /* The usage can be 0 if the tenant was freed and created again during the job. */
+    /* The tenant's job count can already be 0 if the tenant was freed and created again
+     * while the job ran. */
     if (t != NULL && t->usage[QUOTA_ADMIN_JOBS] > 0)
         t->usage[QUOTA_ADMIN_JOBS]--;
     assert(b->admin_jobs > 0);

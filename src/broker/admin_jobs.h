@@ -17,20 +17,26 @@
 
 struct broker;
 
-/* A zeroed struct is a job that has not begun, or a job of the operator. */
+/* Records which tenant is charged for an admin job. The struct is zeroed before the job
+ * begins, and stays zeroed if the operator runs the job. */
 struct admin_job {
     uint64_t owner; /* The value of admin_job_owner() for the tenant. */
-    uint32_t queue; /* This field and the next are copies of those in struct tenant. */
+    /* Copies of tenant.queue and tenant.id, which are used to find the tenant when the
+     * job ends. */
+    uint32_t queue;
     char id[LIMIT_ACCESS_ID_BYTES + 1];
 };
 
-/* Returns the tenant on whose behalf the broker's current actor (broker/audit.h) works on q,
- * which may be NULL. Work of the cluster itself is attributed to q's tenant. Returns NULL for the
- * operator, which is the control socket or an access key with the admin permission on * and no
- * explicit max-admin-jobs. */
+/* Returns the tenant to charge for a job that the broker's current actor
+ * (broker/audit.h) runs on the queue q. q may be NULL. A job that the cluster itself
+ * starts is charged to q's tenant.
+ *
+ * Returns NULL if the actor is the operator. The operator is the control socket, or an
+ * access key that has the admin permission on "*" and no explicit max-admin-jobs. */
 struct tenant *admin_job_tenant(const struct broker *b, const struct queue *q);
 
-/* Works like admin_job_tenant() for a task of q that was started with this credential. */
+/* Returns the tenant to charge for a task of q that was started with this credential,
+ * or NULL if the operator started the task. */
 struct tenant *admin_job_task_tenant(const struct broker *b,
                                      const struct queue *q,
                                      struct credential credential);

@@ -20,8 +20,9 @@ struct queue;
 /* Checks permissions and passes the request to the handler of its operation. Takes
  * ownership of request. */
 void api_handle(struct broker *b, struct api_request *request);
-/* Checks that the request's credential permits it on q, which is NULL if the queue does not
- * exist. Returns 0 or an error code. Sets API_BROWSES if a receive may only inspect. */
+/* Checks that the request's credential permits the requested operation on q. q is NULL
+ * if the queue does not exist. Returns 0 or an error code. Sets API_BROWSES in a
+ * receive request that may inspect messages but not lease them. */
 unsigned api_authorize(struct broker *b,
                        const struct queue *q,
                        struct api_request *request) MUST_USE;
@@ -85,7 +86,8 @@ void polls_forget_origin(struct broker *b, struct leader_queue *lq, uint16_t ori
 void polls_pause_origin(struct leader_queue *lq, uint16_t origin, bool is_paused);
 /* Rejects all long polls of a queue with an error code, before the queue is deleted. */
 void polls_refuse(struct broker *b, struct leader_queue *lq, unsigned code);
-/* Rejects the queue's long polls that their credentials no longer permit. */
+/* Rejects each long poll of the queue whose credential no longer permits it to
+ * receive. */
 void polls_enforce(struct broker *b, struct leader_queue *lq);
 /* Frees all long polls of a queue without replying. Call it when this node stops
  * leading. */
@@ -99,7 +101,8 @@ void purge_step(struct broker *b, struct leader_queue *lq);
  * code. */
 void purge_refuse(struct broker *b, struct leader_queue *lq, unsigned code);
 
-/* Ends the queue's purge and rejects its request if its credential no longer permits it. */
+/* Stops the queue's purge and rejects the purge request, if the credential of that
+ * request no longer permits a purge. */
 void purge_enforce(struct broker *b, struct leader_queue *lq);
 
 /* Ends the queue's purge, if one is running, without replying. */

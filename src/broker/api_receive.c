@@ -462,8 +462,9 @@ polls_after_page_in(struct broker *b, struct leader_queue *lq)
     }
 }
 
-/* Returns true if the tenant is below its quota of long polls. Each long poll occupies a
- * connection and nothing else that is scarce, so the automatic quota needs no limit of its own. */
+/* Returns true if the tenant is below its quota of long polls. An automatic quota sets
+ * no limit here, because each long poll needs a connection, and connections are already
+ * limited. */
 static bool
 may_long_poll(const struct tenant *t)
 {
@@ -483,9 +484,11 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
     bool has_messages = !expiry_is_due(b, lq) && has_any(b, q, request);
     bool is_paged = q->counts.paged > 0;
     if (request->operation == API_RECEIVE && (request->flags & API_BROWSES) == 0)
-        /* A consumer is listed even if it receives nothing. */
+        /* Record the consumer for the admin commands, even if it receives no
+         * message. */
         (void)poller_note_request(b, lq, request->key, &request->identity);
-    /* At its quota, a tenant still receives the messages that the queue has. */
+    /* A tenant at its quota of long polls cannot wait for new messages, but still
+     * receives those that are available. */
     struct tenant *t = tenant_of_key(b->state, request->key, q);
     uint64_t allowed_secs = may_long_poll(t) ? wait_secs : 0;
     if (is_paged && needs_page_in(b, lq, request, has_messages))

@@ -220,7 +220,8 @@ extend(struct broker *b, struct message *m, struct api_request *request, unsigne
     request->results[i].lease = m->delivery.lease;
     if (secs > 0) {
         uint64_t batch = lease_extend(b, m, secs, is_renewed, api_credential(request));
-        /* This also attributes a lease that an earlier leader granted. */
+        /* Record which consumer has the lease. That is still unknown if an earlier
+         * leader granted the lease. */
         m->poller = poller_note_request(b, leader_queue_of(m->queue), request->key,
                                         &request->identity);
         request->results[i].lease = m->delivery.lease;

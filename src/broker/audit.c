@@ -74,7 +74,8 @@ finish(struct broker *b, struct draft *d)
     record.type = RECORD_EVENT;
     record.queue = 0;
     record.event = d->fields;
-    /* Oversized details would make the record invalid, after the change was already decided. */
+    /* Replace details that are too large. They would make the record invalid, and it is
+     * too late to reject the change that the event describes. */
     record.event.details = d->details.size <= EVENT_DETAILS_BYTES
                                ? slice_of(d->details.data, d->details.size)
                                : slice_from_text("\"truncated\":true");

@@ -20,7 +20,9 @@ void broker_set_actor(struct broker *b, const struct actor *actor);
 /* Describes an action of an admin command that does not change the replicated state. */
 struct node_event {
     enum event_action action;
-    uint64_t node; /* The node that sends a download, or whose membership changes. */
+    /* The id of the node that sends the audited download, or whose membership
+     * changes. */
+    uint64_t node;
     /* The remaining fields are valid UTF-8, or NULL if they do not apply. */
     const char *queue;
     const char *address;

@@ -20,8 +20,10 @@
 
 /* --- Checks --- */
 
-/* Returns the current access keys. They are parsed on first use after each change. While
- * they are not parsed, no access key holds anything, so no secret needs a timer. */
+/* Returns the broker's parsed copy of the access keys, and creates the copy on first
+ * use after each change. Also sets the timer for the expiry of rotated secrets. No
+ * timer is needed before the first use, because no client can have used an access key
+ * yet. */
 static const struct access_keys *
 keys_of(struct broker *b)
 {
@@ -185,7 +187,9 @@ authz_allow_api(struct broker *b, struct api_request *request)
 
 /* --- Enforcement --- */
 
-/* A client whose password is still being checked is rejected when that check ends. */
+/* Closes the queue's logged-in clients whose credential no longer permits their role,
+ * and returns their number. A client whose password is still being verified is checked
+ * when the verification ends. */
 static uint32_t
 enforce_clients(struct broker *b, struct leader_queue *lq)
 {
@@ -231,8 +235,8 @@ enforce_sessions(struct broker *b, const struct queue *q)
     }
 }
 
-/* The walk looks up its position after each requeue, because a requeue can also change the
- * other leased messages of an ordered message key. */
+/* The loop looks up the next lease again after each requeue, because a requeue can also
+ * change the other leased messages that have the same message key. */
 void
 authz_enforce_leases(struct broker *b, struct leader_queue *lq)
 {

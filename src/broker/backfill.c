@@ -54,9 +54,10 @@ left_of(uint64_t max, uint64_t used)
     return max - min(max, used);
 }
 
-/* Returns true if the subscription's dead-letter queue has reached one of its limits or its share
- * of the disk. Dead letters always move there, so only the subscription's own messages can still
- * enter it. */
+/* Returns true if the subscription's dead-letter queue has reached one of its limits or
+ * its share of the disk (broker/disk_space.h). A full dead-letter queue still accepts
+ * dead letters, so the subscription must stop accepting messages to bound its
+ * growth. */
 static bool
 has_full_dlq(const struct broker *b, const struct queue *q)
 {
@@ -85,9 +86,9 @@ capacity_of(const struct broker *b, const struct queue *q, unsigned quarters)
     if (has_full_dlq(b, q))
         return (struct capacity){0, 0};
     if (stored_bytes > b->messages_max / 2) {
-        /* Accept nothing while the subscription's dead-letter queue is large.
-         * Its limits may be unlimited, so a broken consumer could otherwise fill the
-         * node's memory with dead letters. */
+        /* The subscription accepts no messages while its dead-letter queue uses much
+         * memory. That queue may have no limits, so a broken consumer could otherwise
+         * fill the node's memory with dead letters. */
         const struct queue *dlq = queue_dead_target(b->state, q);
         bool has_large_dlq = dlq != NULL && queue_resident_bytes(dlq) > CROWDED_BYTES;
         max_bytes = has_large_dlq ? 0 : min(max_bytes, CROWDED_BYTES);
@@ -377,9 +378,9 @@ use_reading(struct broker *b, struct backfill *f, struct step *step)
     return status;
 }
 
-/* Returns true if the backfill must not add to the Raft log because the disks are full. A
- * subscription without waiting messages still catches up, because the segments that it needs
- * can be trimmed only afterwards. */
+/* Returns true if the backfill must wait because the disks are full. A subscription
+ * that is catching up and has no waiting messages continues anyway, because the archive
+ * segments that it needs cannot be trimmed until it has read them. */
 static bool
 waits_for_disk(const struct broker *b, const struct backfill *f)
 {

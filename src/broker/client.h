@@ -31,8 +31,9 @@ struct client *client_new(struct broker *b,
  * the request. */
 struct client *
 client_log_in(struct broker *b, struct leader_queue *lq, struct request *login);
-/* Sets the client's credential and its tenant, also in the login token of a pending login.
- * The client must be in phase CLIENT_VERIFYING. */
+/* Sets the client's credential, and the tenant that follows from it. If a login request
+ * is pending, also stores both in its login token. The client must be in phase
+ * CLIENT_VERIFYING. */
 void
 client_set_credential(struct broker *b, struct client *c, struct credential credential);
 /* Marks the client as logged in and adds it to the queue's counts. */

@@ -1,5 +1,6 @@
-/* Counts the clients of each tenant on a queue that it does not own. A queue has at most one
- * entry for each access key, and the list is searched only at a login. */
+/* Counts the clients that each tenant has on the queues of other tenants. The counters
+ * of a queue are in a list. A linear search is sufficient, because the list has at most
+ * one counter per access key and is searched only at a login. */
 #include "broker/client_share.h"
 
 #include "base/mem.h"

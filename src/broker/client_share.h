@@ -1,7 +1,7 @@
-/* Divides a queue's limit on clients (max-tasks) between the tenants that share the queue.
- *
- * The queue's own tenant may use the whole limit. Every other tenant with an automatic quota may
- * use nine tenths of what the others have left, and always one client. Leader only. */
+/* Divides a queue's limit on clients (max-tasks) among the tenants that use the queue.
+ * The queue's own tenant may use the whole limit. Any other tenant with an automatic
+ * quota may use nine tenths of the client slots that the remaining tenants do not use,
+ * and at least one slot. Leader only. */
 #ifndef HF_BROKER_CLIENT_SHARE_H
 #define HF_BROKER_CLIENT_SHARE_H
 
@@ -11,9 +11,9 @@ struct client;
 struct leader_queue;
 struct tenant;
 
-/* Returns 0 if the tenant may have another client on a queue that is below max-tasks. Otherwise
- * counts a rejection for `quota` and returns its error code. If that quota of the tenant is not
- * automatic, only max-tasks applies. */
+/* Returns 0 if the tenant may add a client to the queue. Otherwise counts a rejection
+ * for `quota` and returns that quota's error code. The caller checks max-tasks itself.
+ * Always returns 0 if the tenant's `quota` is a number or unlimited. */
 unsigned client_share_admit(const struct leader_queue *lq,
                             struct tenant *t,
                             enum quota_id quota);

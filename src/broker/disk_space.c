@@ -1,5 +1,7 @@
-/* Computes the shares of the disk from the nodes' last reports and the broker's own changes
- * since then. A check therefore takes constant time, and a flood cannot outrun the reports. */
+/* Computes how much disk space each queue and topic may use (its share). The free space
+ * is estimated from the nodes' last reports and the bytes that the broker has stored
+ * since then. A check therefore takes constant time, and notices a burst of publishes
+ * before the next report. */
 #include "broker/disk_space.h"
 
 #include "base/mem.h"
@@ -10,11 +12,12 @@
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
-/* A share is this multiple of the free space above the margin. A single queue can therefore
- * use 16/17 of the space, and a single archive is trimmed to 8/9 of it. */
+/* A queue or topic may use this multiple of the free space, not counting the margin
+ * that is reserved for the Raft log. A single queue can therefore fill 16/17 of the
+ * usable space, and a single archive is trimmed to 8/9 of that space. */
 #define SHARE_MULTIPLE 16
-/* A queue or topic is small if it uses at most 1/SMALL_DIVISOR of the free space above a
- * quarter of the margin. */
+/* A queue or topic counts as small (see disk_space_small_bytes()) up to a size of (free
+ * space - margin / 4) / SMALL_DIVISOR. */
 #define SMALL_DIVISOR  64
 
 static int64_t
@@ -52,8 +55,9 @@ margin_of(const struct broker *b, const struct queue *q)
     return b->disk.space[store_of(q)].margin_bytes;
 }
 
-/* Returns the space that is free on q's disks now, apart from reserved_bytes. The growth of
- * both stores counts, because they are normally on the same file system. */
+/* Returns the current free space on the disks that store q's messages, minus
+ * reserved_bytes. Archives and backlogs are normally on the same file system, so the
+ * growth of both since the last report is subtracted. */
 static uint64_t
 free_above(const struct broker *b, const struct queue *q, uint64_t reserved_bytes)
 {
@@ -92,7 +96,8 @@ disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_b
 {
     const struct topic *t = q->topic;
     if (t == NULL)
-        /* Resident messages occupy the disk too, as part of the log or a snapshot. */
+        /* Messages in memory use disk space too, because they are in the Raft log or a
+         * snapshot. */
         return !exceeds_share(
             b, q, q->counts.segment_bytes + queue_resident_bytes(q) + size_bytes);
     if (q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 ||
@@ -103,9 +108,9 @@ disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_b
            !exceeds_share(b, q, t->end.position - from + size_bytes);
 }
 
-/* Trimming normally keeps an account's archives far below its share. They count here only if a
- * subscription needs this topic's archive, because they could otherwise block a publisher until
- * the next trim. */
+/* The account's bytes in archives count only for a publish to a topic whose archive a
+ * subscription still needs. In the other cases, trimming normally frees that space, and
+ * counting it would block the publisher until the next trim. */
 bool
 disk_space_allows_account(const struct broker *b,
                           const struct queue *q,
@@ -117,16 +122,19 @@ disk_space_allows_account(const struct broker *b,
         return true;
     if (q->topic == NULL)
         return !exceeds_share(b, q, all_bytes - a->bytes[ACCOUNT_ARCHIVE]);
-    /* A topic message can still reach a backlog, as a subscription's dead letter. */
+    /* The account's bytes in backlogs count for a topic too, because a topic message
+     * can be paged out as a dead letter of a subscription. */
     return topic_needed_from(q->topic) == TOPIC_NOT_NEEDED &&
            !exceeds_share(b, q, a->bytes[ACCOUNT_BACKLOG]);
 }
 
 /* --- Trimming --- */
 
-/* Returns the size that decides whether the topic is trimmed. That is the size of its archive or,
- * if larger, that of all files of the tenant that has the most bytes in its oldest segment. A
- * tenant therefore gains nothing by spreading its messages over many topics. */
+/* Returns the size that decides whether the topic is trimmed, which is normally the
+ * size of its archive. The tenant with the most bytes in the topic's oldest segment is
+ * also considered. Unless that tenant's archives are small, the result is at least its
+ * total in all archives and backlogs. A tenant therefore cannot avoid trimming by
+ * spreading its messages over many topics. */
 static uint64_t
 trim_size_bytes(const struct broker *b, const struct queue *topic)
 {
@@ -219,8 +227,9 @@ trim_largest(struct broker *b)
     return trims == TICK_TRIMS_MAX;
 }
 
-/* Adds an event for each topic that was trimmed since its last such event. A topic gets at most
- * one event per notification-interval-secs, so that a flood does not displace the audit log. */
+/* Adds an EVENT_TRIMMED event for each topic that has trims which are not yet reported.
+ * A topic gets at most one event per notification-interval-secs, so that frequent trims
+ * do not evict the other events from the audit log. */
 static void
 report_trims(struct broker *b)
 {

@@ -22,19 +22,22 @@
 struct account;
 struct queue;
 
-/* The space that a majority of the voters has for one kind of segment file. */
+/* The disk space for either archives or backlogs that is available on a majority of the
+ * voters. */
 struct disk_space {
-    /* The free space that would remain if the nodes had exactly the segments in the manifest.
-     * It is negative if the segments do not fit. */
+    /* The free space that a node would have if it stored exactly the segments that the
+     * manifest (the replicated list of segment files) contains. It is negative if those
+     * segments do not fit. */
     int64_t free_bytes;
     /* The space that should remain free for the Raft log (store/space.c). It is 0 if the
      * disks are unknown, and they then count as unlimited. */
     uint64_t margin_bytes;
 };
 
-/* Tells the broker how much space the disks have, given the current manifests. The broker
- * accounts for its own changes until the next call, and checks in its next tick whether it
- * must trim archives. A new leader must be told again. */
+/* Tells the broker how much disk space is free for archives or for backlogs, as of the
+ * current replicated state. Until the next call, the broker adjusts that value by the
+ * bytes that it stores and drops. Its next tick checks whether archives must be
+ * trimmed. Call this function again whenever this node becomes the leader. */
 void
 broker_set_free_space(struct broker *b, enum store_kind kind, struct disk_space space);
 
@@ -46,7 +49,9 @@ uint64_t broker_trimmed_bytes(const struct broker *b);
 
 struct disk_budget {
     struct disk_space space[STORE_KINDS];
-    /* The total size of the backlogs plus archived_bytes when each `space` was set. */
+    /* For each element of `space`, the value of state.backlog_bytes + archived_bytes at
+     * the time when the element was set. It is used to compute the growth since
+     * then. */
     int64_t baseline_bytes[STORE_KINDS];
     /* The bytes that this broker has added to archives, minus those that it has dropped. */
     int64_t archived_bytes;
@@ -58,9 +63,10 @@ struct disk_budget {
  * if it is unknown. The space that the next snapshot needs does not count as free. */
 uint64_t disk_space_free_bytes(const struct broker *b, const struct queue *q);
 
-/* Returns the size up to which q counts as small. A small queue or topic may use the margin,
- * so that it continues to work while the Raft log takes the last free space above the margin.
- * Returns UINT64_MAX if the space is unknown. */
+/* Returns the size up to which the queue or topic q counts as small, or UINT64_MAX if
+ * the free space is unknown. A small queue or topic may use part of the margin that is
+ * reserved for the Raft log, so it still accepts publishes when all other space is
+ * used. */
 uint64_t disk_space_small_bytes(const struct broker *b, const struct queue *q);
 
 /* Returns true if the queue or topic stays within its share after it has stored size_bytes

@@ -216,7 +216,8 @@ start_ack_timeout(struct broker *b, struct leader_queue *lq, struct message *m)
 void
 consumer_unrestrict(struct broker *b, struct consumer *consumer)
 {
-    /* The time for which a suspect was held back does not count towards its ack timeout. */
+    /* If a message was held back for isolation (broker/isolation.h), its ack timeout
+     * starts only now, when it can be sent. */
     if (consumer->restriction == RESTRICTION_DRAINING && consumer->next_emit != NULL)
         start_ack_timeout(b, consumer->lq, consumer->next_emit);
     consumer->restriction = RESTRICTION_NONE;

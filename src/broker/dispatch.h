@@ -20,8 +20,9 @@ struct consumer;
 /* The reason for which a connected consumer temporarily gets no new messages. */
 enum restriction {
     RESTRICTION_NONE,
-    /* A suspect is assigned to the consumer, and is held back until the consumer has settled its
-     * other messages (broker/isolation.h). */
+    /* A message that is suspected of crashing consumers is assigned to this consumer.
+     * It is not sent until the consumer has settled its other messages
+     * (broker/isolation.h). */
     RESTRICTION_DRAINING,
     RESTRICTION_SOLO,      /* The consumer's only message is a suspect. */
     RESTRICTION_SUSPENDED, /* The consumer has stalled (broker/ack_timeout.h). */
@@ -54,8 +55,9 @@ void consumer_restrict(struct broker *b,
 void consumer_unrestrict(struct broker *b, struct consumer *consumer);
 /* Ends a restriction whose time is over, and dispatches the consumer's queue. */
 void consumer_restriction_expired(struct broker *b, struct consumer *consumer);
-/* Returns the suspects that are held back (broker/isolation.h) to the ready queue, so that they
- * are not sent. Call it when the queue is paused. */
+/* Returns the messages that are assigned but held back for isolation
+ * (broker/isolation.h) to the ready queue, so that they are not sent. Call it when the
+ * queue is paused. */
 void dispatch_pause(struct broker *b, struct leader_queue *lq);
 /* Restores the login order of WebSocket consumers unless the queue's dispatch is round-robin.
  * Call it after the queue's settings have changed. */

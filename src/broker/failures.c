@@ -7,8 +7,10 @@
 #include "queue/keys.h"
 #include "queue/message_history.h"
 
-/* How long a series lasts after its latest failure and after the end of the longest back-off. Without this time, a queue whose messages
- * are dead-lettered as they arrive would alternate between failing and healthy. */
+/* A series of failures ends this long after its latest failure, or after the end of its
+ * longest retry delay if that is later. If the series ended at once, a queue whose
+ * messages are dead-lettered as they arrive would alternate between failing and
+ * healthy. */
 #define SERIES_MS (UINT64_C(15) * 60 * 1000)
 
 const char *

@@ -33,9 +33,11 @@ struct failures {
     uint64_t since_ms; /* The time of the first failure. */
     /* The time of the latest failure, or the end of the longest back-off if that is later. */
     uint64_t due_ms;
-    uint64_t outage_ms; /* When the series became an outage, or 0 if it is none. */
-    /* The number of different messages that have failed, up to FAILURES_OUTAGE, and their
-     * ids. */
+    /* The time at which the failures reached the threshold FAILURES_OUTAGE, or 0 if
+     * they have not. */
+    uint64_t outage_ms;
+    /* The number of different messages that have failed, up to FAILURES_OUTAGE. `ids`
+     * contains their ids. */
     uint32_t messages;
     struct uuid ids[FAILURES_OUTAGE];
     /* The next three fields describe the latest failure. */
@@ -51,8 +53,8 @@ const char *delivery_failure_name(enum delivery_failure cause);
  * enum msg_history_kind that says how the delivery ends. */
 void failures_add(const struct message *m, uint8_t kind, uint64_t now_ms);
 
-/* Extends the series over the back-off of the requeued message m, but by no more than
- * retry-delay-max-secs. */
+/* Keeps the queue's series of failures from ending while the requeued message m waits
+ * for its retry. At most retry-delay-max-secs of that wait are taken into account. */
 void failures_message_waits(const struct message *m, uint64_t now_ms);
 
 /* Stores a new reference to the consumer's reason for the latest failure. */

@@ -72,10 +72,12 @@ struct leader_queue {
      * stalled consumers last, then by consumer.round_robin_seq, and then by session number. */
     struct tree ready_consumers;
     struct list draining; /* AMQP links with a drain in progress. */
-    /* A counter for serving consumers round-robin. A consumer that gets the next value as its
-     * consumer.round_robin_seq moves behind the other consumers. */
+    /* The counter for round-robin dispatch. To move a consumer behind the others, the
+     * broker increments the counter and copies it to consumer.round_robin_seq. */
     uint64_t round_robin_seq;
-    /* When the current round of isolation began (broker/isolation.h), or 0. */
+    /* The start time of the current isolation round, or 0. Rounds limit how much of the
+     * time the queue spends on isolating messages that may crash consumers
+     * (broker/isolation.h). */
     uint64_t isolation_round_ms;
     uint64_t used_ms; /* When the queue last had a client, request or message. */
     /* The consumers whose disconnected sessions are saved for a resume, ordered by
@@ -93,7 +95,8 @@ struct leader_queue {
     bool prefers_polls;
     /* True if a copy-mode message was published since this node became the leader. */
     bool has_copied;
-    /* The lease end and order number at which authz_enforce_leases() continues. */
+    /* The position in the queue's leases at which authz_enforce_leases() continues. It
+     * consists of the expiry time of a lease and the order number of its message. */
     uint64_t revoke_until_ms;
     uint64_t revoke_order;
     struct purge *purge; /* The purge in progress, or NULL. */
@@ -119,8 +122,8 @@ struct leader_queue {
     /* The runner of each kind of task, or NULL if no task of that kind is running. */
     struct task_runner *task_runners[TASK_KINDS];
     struct backfill backfill; /* The catch-up state of a subscription. */
-    /* A subscription's NAME.dlq or NULL, and the state's queue_cache_version when it was looked
-     * up. */
+    /* For a subscription, a cached pointer to its dead-letter queue NAME.dlq, or NULL.
+     * The pointer is valid while dlq_version equals state.queue_cache_version. */
     const struct queue *dlq;
     uint64_t dlq_version;
     struct pager_queue pager;

@@ -1,5 +1,6 @@
-/* Isolates the messages that may have crashed a consumer. While a consumer is restricted for an
- * isolation, it gets no new assignments, so the suspect is the last of its unacked messages. */
+/* Isolates suspects, which are the messages that may have crashed a consumer. A
+ * consumer gets no further assignments during an isolation, so the suspect is always
+ * the last of its unacked messages. */
 #include "broker/isolation.h"
 
 #include "broker/dispatch.h"
@@ -11,7 +12,7 @@
 #define FIRST_PERIOD_MS   UINT64_C(30000)
 #define PERIOD_RAISES_MAX 6 /* The longest isolation period is about 34 hours. */
 #define ROUND_PERIODS     4
-/* The number of ready consumers among which the least busy one is selected. */
+/* The search for the least busy consumer examines at most this many ready consumers. */
 #define CANDIDATES_MAX    64
 
 bool

@@ -27,9 +27,10 @@ struct broker;
 struct consumer;
 struct leader_queue;
 
-/* Returns true if the queue counts this consumer's lost deliveries and isolates suspects on it.
- * That requires max-deliveries or a consumer in extended mode, because a loss could otherwise
- * never dead-letter a message. */
+/* Returns true if the queue counts the deliveries that are lost with this consumer, and
+ * uses the consumer to isolate suspects. That is the case if the queue has
+ * max-deliveries or the consumer uses the WebSocket extended mode. Otherwise a lost
+ * delivery never dead-letters a message, so isolation is unnecessary. */
 bool isolation_applies_to(const struct consumer *consumer);
 
 /* Requeues an unacked message whose delivery is lost, or dead-letters it. is_alone is true if
@@ -40,9 +41,10 @@ uint64_t isolation_requeue_lost(struct broker *b,
                                 bool is_alone,
                                 uint8_t kind);
 
-/* Selects the consumer for a waiting message that has been lost before. `first` is the consumer
- * whose turn it is. If the message is to be isolated, the selected consumer is restricted, and
- * the caller must assign the message to it. */
+/* Returns the consumer that should receive m, a waiting message of which an earlier
+ * delivery was lost. `first` is the consumer that would normally receive it. If m must
+ * be isolated, the returned consumer is blocked from other assignments, and the caller
+ * must assign m to it. */
 struct consumer *
 isolation_select(struct broker *b, struct consumer *first, const struct message *m);
 
@@ -50,8 +52,9 @@ isolation_select(struct broker *b, struct consumer *first, const struct message 
  * restriction must be RESTRICTION_DRAINING or RESTRICTION_SOLO. */
 void isolation_update(struct broker *b, struct consumer *consumer);
 
-/* Continues the isolation on a consumer that has just been resumed or reattached, if its only
- * message is a suspect. */
+/* Continues to isolate a suspect after its consumer has resumed its session or has
+ * reattached after a failover. Does nothing unless the suspect is the consumer's only
+ * unacked message. */
 void isolation_restore(struct broker *b, struct consumer *consumer);
 
 /* If a suspect is assigned to the consumer but has not been sent, returns the suspect to its

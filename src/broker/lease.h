@@ -42,9 +42,10 @@ void requeue_unseen(struct broker *b, struct message *m, uint64_t order);
 /* Requeues an in-flight message at its old position, without counting the delivery.
  * Returns the batch that the reply must wait for. */
 uint64_t requeue_in_place(struct broker *b, struct message *m);
-/* Works like requeue_in_place() for a message whose consumer shut down or was revoked while it was
- * processing it. The delivery counts towards max-deliveries, but m is never dead-lettered.
- * `kind` is the enum msg_history_kind to record. */
+/* Requeues m at its old position, because its consumer shut down or lost its permission
+ * while processing m. The delivery counts towards max-deliveries, but m is never
+ * dead-lettered. `kind` is the enum msg_history_kind to record. Returns the batch that
+ * output about m must wait for. */
 uint64_t requeue_interrupted(struct broker *b, struct message *m, uint8_t kind);
 /* Requeues a message that its consumer released, at the end of the ready queue. For a
  * WebSocket consumer, this counts towards max-retries. The message

@@ -96,8 +96,9 @@ operate_has_queue_ids(const struct broker *b, uint32_t count)
     return b->state->next_queue <= UINT32_MAX - count;
 }
 
-/* An access key with the admin permission on * and no explicit quota acts as the operator. Its
- * queues get no owner, because the clients with their passwords would otherwise be unlimited. */
+/* An access key that has the admin permission on "*" and no explicit quota acts as the
+ * operator. The queues that it creates get no owner, because clients that log in with
+ * the passwords of those queues would otherwise inherit the key's unlimited quotas. */
 struct tenant *
 operate_creator(const struct broker *b)
 {
@@ -226,8 +227,9 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
     return ST_OK;
 }
 
-/* Replaces a queue's password. If ret_closed is not NULL, also revokes all logins of the role and
- * stores the number of closed connections there. */
+/* Replaces the password of one role of a queue. If ret_closed is not NULL, also revokes
+ * all existing logins of that role and stores the number of closed connections in
+ * ret_closed. */
 static enum status
 set_login(struct broker *b,
           struct slice name,
@@ -347,7 +349,8 @@ broker_pause_queue(struct broker *b, const struct queue *q, bool is_paused)
     operate_apply(b, &record);
     if (is_paused)
         dispatch_pause(b, leader_queue_of(q));
-    /* The operator has reacted, so only later failures show that the consumers are still broken. */
+    /* Forget the failed deliveries so far. The operator has intervened, so only new
+     * failures show that the consumers are still broken. */
     failures_clear(leader_queue_of(q));
     dispatch(b, leader_queue_of(q));
 }

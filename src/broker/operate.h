@@ -28,8 +28,9 @@ struct bulk {
     const struct uuid *only;
     uint64_t before_ms; /* Selects messages dead-lettered before this time. */
     struct slice key;
-    /* If not NULL, selects messages whose last failure reason from a consumer, or its masked form, equals
-     * this text. An empty text selects those without a reason. */
+    /* If not NULL, selects the messages for which a consumer last reported this text as
+     * the failure reason. The text may also match the reason's masked form
+     * (base/mask.h). An empty text selects the messages without a reason. */
     const struct slice *text;
     uint32_t max; /* The maximum number of messages, or 0 for no limit. */
 };
@@ -111,8 +112,9 @@ enum status broker_end_session(struct broker *b,
                                struct slice name,
                                uint64_t number,
                                uint64_t *ret_batch) MUST_USE;
-/* Works like broker_set_login(), and also ends everything that earlier passwords of the role
- * hold (broker/authz.h). Stores the number of closed connections in *ret_closed. */
+/* Works like broker_set_login(), and also ends the connections, sessions and other
+ * activity of clients that logged in with an earlier password of the role
+ * (broker/authz.h). Stores the number of closed connections in ret_closed. */
 enum status broker_revoke_login(struct broker *b,
                                 struct slice name,
                                 const struct record_login_set *set,

@@ -441,8 +441,9 @@ share_left_bytes(const struct broker *b, const struct queue *q)
         excess_u64(max_bytes + b->messages_max / 16, queue_resident_bytes(q)));
 }
 
-/* Returns how much the queue may page in from g now. If memory is exhausted, a queue that has
- * nothing in flight still gets one message, because consuming frees memory. */
+/* Returns how many bytes the queue may page in from the segment g now. If memory is
+ * exhausted, a queue whose consumers are waiting and have nothing in flight may still
+ * page in one message, because consuming frees memory. */
 static uint64_t
 capacity_bytes(const struct step *s, const struct backlog_segment *g)
 {

@@ -245,8 +245,9 @@ selected_count(const struct selection *selection)
     return selection->messages.size / sizeof(struct selected_message);
 }
 
-/* Moves the ids of the selection's next messages to `ids`, until they fill one record.
- * Returns the size of those messages. Sets *ret_needs_sync if one has durability 2. */
+/* Appends the ids of the next messages that were selected for page-out to `ids`, up to
+ * the capacity of one PAGE_OUT record. Returns the memory that those messages use. Sets
+ * ret_needs_sync if any of them has durability 2. */
 static uint64_t
 take_ids(struct broker *b,
          struct selection *selection,

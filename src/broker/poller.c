@@ -42,7 +42,8 @@ poller_free(struct pollers *all, struct poller *p)
     mem_free(p);
 }
 
-/* Frees the least recently used poller of the largest group. The table must not be empty. */
+/* Frees the least recently used poller of the access key that has the most pollers. At
+ * least one poller must exist. */
 static void
 evict(struct pollers *all)
 {
@@ -57,7 +58,8 @@ evict(struct pollers *all)
                 CONTAINER_OF(list_first(&largest->recent), struct poller, in_group));
 }
 
-/* Returns the group of an access key, and creates it if necessary. */
+/* Returns the group that contains the pollers of an access key, and creates the group
+ * if necessary. */
 static struct poller_group *
 group_of(struct pollers *all, uint32_t access_key)
 {

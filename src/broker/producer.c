@@ -24,8 +24,9 @@
 /* The memory limit of all in-flight windows, unless the node has little memory. It also
  * bounds the time that snapshot_begin() needs to encode them. */
 #define WINDOWS_MAX_BYTES     (96u << 20)
-/* A tenant whose in-flight windows use less than this fraction of their memory limit loses no
- * producer because of that limit. */
+/* In-flight windows (queue/producer.h) have a common memory limit. To enforce it, the
+ * broker evicts idle producers only from tenants that use at least
+ * 1/SMALL_WINDOWS_DIVISOR of that limit. */
 #define SMALL_WINDOWS_DIVISOR 64
 /* Idle producers are evicted if there is more than one producer for this many bytes of
  * the node's message memory. */
@@ -181,10 +182,12 @@ windows_max_bytes(const struct broker *b)
     return MIN(b->messages_max / 8, WINDOWS_MAX_BYTES);
 }
 
-/* Returns the queue whose longest idle producer is the best one to evict, or NULL if there is none.
- * That producer belongs to the tenant with the most bytes in `counter`, and among that tenant's
- * queues to the one whose producers use the most memory. Ignores the producers that were not yet
- * idle at idle_ms, and the tenants that have less than min_bytes. */
+/* Selects the queue from which to evict a producer, or returns NULL if there is none.
+ *
+ * The candidate of each queue is its longest idle producer. The candidate whose tenant
+ * has the most bytes in the account counter `counter` is selected. In a tie, the queue
+ * whose producers use the most memory is selected. A candidate is skipped if it became
+ * idle after idle_ms, or if its tenant has less than min_bytes. */
 static struct leader_queue *
 find_largest(const struct broker *b,
              enum account_counter counter,
@@ -209,7 +212,8 @@ find_largest(const struct broker *b,
     return largest;
 }
 
-/* Returns true if the client's tenant may have another producer, of max_count in total. */
+/* Returns true if the client's tenant may have another producer, given that all tenants
+ * together may have max_count producers. */
 static bool
 has_share(const struct broker *b, const struct client *c, uint64_t max_count)
 {
@@ -218,8 +222,9 @@ has_share(const struct broker *b, const struct client *c, uint64_t max_count)
                                    max_count * PRODUCER_COST_BYTES);
 }
 
-/* Returns the queue from which to evict a producer if the client's tenant has used its share of
- * the producers, or NULL. A tenant never evicts the producer of a smaller tenant. */
+/* Selects the queue from which to evict an idle producer when the client's tenant may
+ * have no more producers. Considers only the tenants that have at least as many
+ * producers as the client's tenant. Returns NULL if there is no such queue. */
 static struct leader_queue *
 find_at_least_as_large(const struct broker *b, const struct client *c)
 {
@@ -228,9 +233,10 @@ find_at_least_as_large(const struct broker *b, const struct client *c)
                         UINT64_MAX);
 }
 
-/* Returns the queue from which an idle producer must be evicted before the client gets a new
- * producer, or NULL. Idle producers may use only half of the memory for in-flight
- * windows, so that the in-flight windows of connected producers can grow. */
+/* Returns the queue from which an idle producer must be evicted before the client gets
+ * a new producer, or NULL. One reason to evict is that in-flight windows
+ * (queue/producer.h) use more than half of their memory limit. The other half is kept
+ * for the windows of connected producers. */
 static struct leader_queue *
 find_queue_to_evict_from(const struct broker *b, const struct client *c)
 {

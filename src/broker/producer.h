@@ -48,10 +48,12 @@ bool producer_reattach(struct client *c, const struct login_token *token);
 /* Makes the client's producer idle. c->producer must not be NULL. */
 void producer_detach(struct broker *b, struct client *c);
 
-/* Stores the number of the client's producer in the `sequence` of a new publish. If the
- * tenant has used its share of the memory for in-flight windows, also raises
- * sequence->forgotten, so that the new publish replaces the oldest one in the
- * producer's window. A window below PRODUCER_WINDOW_MIN may still grow. */
+/* Stores the number of the client's producer in the `sequence` of a new publish.
+ *
+ * If the client's tenant has used its share of the memory for in-flight windows
+ * (queue/producer.h), the producer's window must not grow. The function then raises
+ * sequence->forgotten, so that the new publish replaces the oldest one in the window. A
+ * window with fewer than PRODUCER_WINDOW_MIN publishes may always grow. */
 void producer_complete_sequence(const struct broker *b,
                                 const struct client *c,
                                 struct producer_sequence *sequence);

@@ -92,7 +92,8 @@ publish_apply_defaults(const struct queue *q, struct publish_fields *publish)
     if (f->durability == 0 && q->topic != NULL) {
         f->durability = 1; /* Topic messages are always logged. */
     } else if (f->durability == 0) {
-        /* The message is not in the log, so a new leader could not recognize a retry. */
+        /* A durability-0 message is not logged, so a new leader could not detect a
+         * duplicate. Drop the fields that serve that purpose. */
         publish->producer.seq = 0;
         publish->dedup_size = 0;
     }

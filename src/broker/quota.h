@@ -54,8 +54,8 @@ bool quota_usage_is_known(enum quota_id id, bool is_leader);
  * for a queue without an owner. */
 struct tenant_name quota_tenant_name(const struct state *s, const struct tenant *t);
 
-/* Returns the number by which other nodes know the tenant (see login_token.tenant), or 0 if its
- * access key was deleted. */
+/* Returns the number that identifies the tenant in messages between nodes (see
+ * login_token.tenant), or 0 if the tenant's access key was deleted. */
 uint64_t quota_tenant_number(const struct state *s, const struct tenant *t);
 
 /* Returns the tenant with this number without adding a reference, or NULL if there is none. */

@@ -51,10 +51,11 @@ may_have_message(const struct queue *q, const struct uuid *id)
     return queue_message(q, id) != NULL;
 }
 
-/* Notifies the client that a message that it has received is no longer assigned to it.
- * If the message still exists, it has timed out, or it was dead-lettered and may have
- * been redriven since. The notification cannot wait for the disk, so a message that may
- * be paged out counts as existing. */
+/* Notifies a reattached client that the message with this id, which the client had
+ * received, is no longer in flight to it. The reported cause is inferred from where the
+ * message is now. If it still exists, it has either timed out or been dead-lettered,
+ * and may have been redriven since. This function cannot read the disk, so it assumes
+ * that the message exists if it may be paged out. */
 static void
 send_revocation(struct broker *b, struct client *c, const struct uuid *id)
 {
@@ -147,7 +148,8 @@ restore_client(struct broker *b, struct leader_queue *lq, const struct reattach 
         return false;
     struct client *c = client_new(b, lq, &a->rpc, s);
     bool is_listening = c->role == ROLE_ADMIN && s->is_listening;
-    /* The previous leader's command to close a revoked client may have been lost. */
+    /* Check the credential again. The previous leader may have revoked it and failed
+     * before the client was closed. */
     if (!authz_allow_role(b, client_credential(c), lq->queue->name, c->role) ||
         (is_listening && !events_may_listen(b, c)) ||
         (s->login_token.producer_generation != 0 &&

@@ -75,8 +75,9 @@ struct extent {
 struct scan_window {
     struct scan_selection selection;
     unsigned slot;
-    uint64_t
-        owner; /* The admin_job_owner() of the first requester. 0 is the operator. */
+    /* The tenant that first requested this scan window, as returned by
+     * admin_job_owner(), or 0 for the operator. */
+    uint64_t owner;
     struct timer timer;
     /* ST_AGAIN while the scan window is being filled, ST_OK once it is complete, or the
      * error for its requester. */
@@ -595,9 +596,11 @@ scan_window_step(struct broker *b, struct scan_window *w)
 
 /* --- Requests --- */
 
-/* Returns true if `owner` may take another slot of the class. A slot is busy until its scan window
- * has been used. One tenant may occupy half of the slots, and all tenants together must leave one
- * for the operator. take_slot() has a stricter rule for SCAN_FOR_HANDLES. */
+/* Returns true if the tenant `owner` may occupy another of the slots for scan windows
+ * of this class (purpose). A slot counts as occupied until its scan window has been
+ * returned to a caller. One tenant may occupy half of the slots, and all tenants
+ * together must leave one for the operator. take_slot() has a stricter rule for
+ * SCAN_FOR_HANDLES. */
 static bool
 may_take_slot(const struct broker *b, enum scan_class class, uint64_t owner)
 {

@@ -272,13 +272,16 @@ return_all_lost(struct broker *b, const struct session *x, uint8_t kind)
     }
 }
 
-/* Requeues the messages that an AMQP client had received when it ended its link.
+/* Requeues the messages that an AMQP client had received when it ended its link. Most
+ * of them were only prefetched, so their deliveries count, but not as failures or as
+ * losses (broker/isolation.h).
  *
- * Most of them were only prefetched, so they count a delivery but neither fail nor become
- * suspects. The oldest one is different, because an application that fails on a message often
- * closes its link too. If the link has settled nothing, that message has failed. Otherwise the
- * application may have finished before it. If it has no attempts left, it returns to its old
- * position, so that the next link starts with it and shows which case applies. */
+ * The oldest message is treated differently, because an application that fails on a
+ * message often closes its link too. If the link has settled no message, the oldest
+ * message counts as failed. Otherwise the application may have stopped before it began
+ * that message. In that case, an oldest message that has reached max-deliveries returns
+ * to its old position. The next link then receives it first, which shows whether it
+ * really fails. */
 static void
 return_all_detached(struct broker *b, const struct consumer *consumer)
 {
@@ -312,7 +315,8 @@ return_all_revoked(struct broker *b, const struct session *x)
 
 enum session_ending {
     ENDING_LOGOUT,
-    ENDING_LOST, /* The client has disappeared, or its AMQP link has ended. */
+    /* The client has disappeared, or has ended its AMQP link. */
+    ENDING_LOST,
     ENDING_BY_OPERATOR,
 };
 

@@ -1,5 +1,6 @@
-/* Compares a tenant's account with its quota and its shares. No share of the memory can be
- * reached while less than half of it is in use, so those checks normally end early. */
+/* Compares the bytes that a tenant has stored with its quota and with its shares of the
+ * memory and the disk. A tenant cannot reach a share of the memory while less than half
+ * of the memory is in use, so the memory checks normally return early. */
 #include "broker/storage_quota.h"
 
 #include "broker/internal.h"
@@ -9,12 +10,15 @@
 /* Deduplication ids may use at most 1/DEDUPS_SHARE of the node's message memory. They cannot be
  * paged out, and would otherwise leave no memory for messages. */
 #define DEDUPS_SHARE    4
-/* While any message is paged out, this fraction of the memory is kept for page-in. */
+/* While any message is paged out, 1/RESERVE_DIVISOR of the message memory is reserved
+ * for paging messages back in. */
 #define RESERVE_DIVISOR 8
-/* A tenant is small while it uses at most this fraction of the memory. A small tenant may use
- * half of the reserve, so that it can publish after other tenants have exceeded their shares. */
+/* A tenant is small while it uses at most 1/SMALL_DIVISOR of the message memory. A
+ * small tenant may use half of the memory that is reserved for page-in, so that it can
+ * publish after other tenants have exceeded their shares. */
 #define SMALL_DIVISOR   128
-/* A tenant may page in this fraction of the memory beyond its share for publishes. */
+/* For page-in, a tenant may exceed the memory share that limits its publishes by
+ * 1/PAGE_IN_DIVISOR of the message memory. */
 #define PAGE_IN_DIVISOR 32
 
 static const struct account *
@@ -36,8 +40,9 @@ reject(struct tenant *t, unsigned code_without_key)
     return t->key == NULL ? code_without_key : quota_reject(t, QUOTA_STORED_BYTES, 1);
 }
 
-/* Returns the memory that the tenants share and that none of them uses. It excludes the reserve
- * even if no message is paged out. Otherwise the first page-out would stop all publishers. */
+/* Returns how much of the message memory is still available to the tenants. The reserve
+ * for page-in is excluded even if no message is paged out. Otherwise the reserve would
+ * take effect at the first page-out and suddenly stop all publishers. */
 static uint64_t
 available_bytes(const struct broker *b)
 {

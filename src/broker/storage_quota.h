@@ -48,9 +48,9 @@ bool storage_quota_has_share(const struct broker *b,
                              uint64_t used_bytes,
                              uint64_t max_bytes);
 
-/* Returns how many more bytes may be paged in from the segment before its largest publisher has
- * used its share of the memory. This share is larger than the one for publishes, so that
- * publishes cannot block page-in. */
+/* Returns how many more bytes may be paged in from the segment g. The limit is the
+ * memory share of the tenant that has the most bytes in g. A tenant's share for page-in
+ * is larger than its share for publishes, so that publishes cannot block page-in. */
 uint64_t storage_quota_page_in_bytes(const struct broker *b,
                                      const struct backlog_segment *g);
 

@@ -586,8 +586,9 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         .reasons = spec->reasons,
         .max = spec->max,
     };
-    /* A subscription's password can start a task on NAME.dlq, which counts its revocations
-     * separately. */
+    /* A client can start a task on NAME.dlq with the password of the subscription NAME.
+     * The two queues count password revocations separately, so use the generation of
+     * the task's own queue. */
     if (task.credential.key == KEY_NONE && task.credential.generation != 0)
         task.credential.generation = login_generation(&q->logins[ROLE_ADMIN]);
     copy_filters(spec, &task);

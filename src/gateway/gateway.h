@@ -148,8 +148,9 @@ struct gateway_status {
     uint64_t closed_total;
 };
 
-/* Returns true if the gateway serves no clients, because it has not yet reached a leader or
- * has closed them all (invariant W4). */
+/* Returns true if the gateway serves no clients. That is the case until it first
+ * reaches a leader, and after it has closed all clients under invariant W4 at the top
+ * of this file. */
 bool gateway_is_unavailable(const struct gateway *g);
 /* Returns the current status, which the gateway owns. */
 const struct gateway_status *gateway_status(const struct gateway *g);

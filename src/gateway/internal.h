@@ -32,7 +32,8 @@ struct gateway_client {
     bool is_orderly;         /* See signal.is_orderly. */
     uint64_t orphaned_bytes; /* The memory of the requests pending at the close. */
     struct reattach_state reattach_state;
-    /* The identity of a consumer for a new leader, or NULL for other clients. */
+    /* For a consumer, its identity (rpc/identity.h), which the gateway sends to a new
+     * leader after a failover. NULL for other clients. */
     struct client_identity *identity;
     /* The client's unacked deliveries are sent[sent_from] to sent[sent_end - 1], oldest
      * first. Most acks remove the first of them. */

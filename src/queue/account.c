@@ -11,7 +11,8 @@
 
 #include <string.h>
 
-/* The ids of keys are odd, and those of queues are even. */
+/* The account ids of access keys are odd and those of queues are even, so the two kinds
+ * never collide. */
 uint64_t
 account_id_of_key(struct slice key_id)
 {
@@ -233,8 +234,9 @@ recount_queue(struct accounts *all, const struct queue *q)
         charges_apply(all, q->topic->segments[i].charges, ACCOUNT_ARCHIVE, 1);
 }
 
-/* Shared data is charged for as long as any message uses it, including those in the undo log.
- * Only its total can therefore be compared. */
+/* The data that copies of a topic message share (ACCOUNT_SHARED) stays charged while
+ * any copy exists, even one in the undo log. It cannot be recounted for each account
+ * from the queues, so only its sum over all accounts is checked. */
 const char *
 accounts_find_fault(const struct state *s)
 {

@@ -79,8 +79,9 @@ void accounts_init(struct accounts *all);
 /* Frees all accounts. */
 void accounts_fini(struct accounts *all);
 
-/* Returns the account with this id, after creating it if necessary and moving it into the
- * cache. Use account_add() instead. */
+/* Returns the account with this id, after creating it if necessary and moving it into
+ * the cache. This is a helper of account_add(), which other modules should call
+ * instead. */
 struct account *account_load(struct accounts *all, uint64_t id);
 
 static inline unsigned

@@ -156,7 +156,8 @@ counts_are_valid(const struct backlog_segment *g)
            left->delivered <= left->messages && left->dead_for[0] == 0 &&
            dead == (g->stream.kind == BACKLOG_DEAD ? left->messages : 0) &&
            left->stored_bytes <= g->size_bytes - g->front.offset &&
-           /* A history is up to twice as large in memory as in the file. */
+           /* The factor is 2 because a message's history can be twice as large in
+            * memory as in the file. */
            left->memory_bytes <= 2 * (uint64_t)left->stored_bytes +
                                      (uint64_t)left->messages * MESSAGE_COST_BYTES;
 }

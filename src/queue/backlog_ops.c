@@ -48,7 +48,8 @@ copy_segment(const struct backlog_segment *g, uint32_t gone_bytes)
     return copy;
 }
 
-/* Returns message_cost_bytes() for a message that need not have its body. */
+/* Returns the memory that m counts for when it is resident, like message_cost_bytes().
+ * Also works if the body of m is not loaded. */
 static uint64_t
 resident_cost_bytes(const struct message *m)
 {

@@ -10,9 +10,10 @@
 struct credential {
     /* The number of the access key, KEY_ANONYMOUS, or KEY_NONE for a queue password. */
     uint32_t key;
-    /* For an access key, the generation of the secret that the client used
-     * (record_access.generation), or 0 if it used a certificate. For a queue password,
-     * login_secret.revocations at the time of the login, plus 1. */
+    /* Identifies the version of the secret or password with which the client logged in.
+     * For an access key, it is record_access.generation of that secret, or 0 if the
+     * client used a certificate. For a queue password, it is 1 more than
+     * login_secret.revocations was at the time of the login. */
     uint32_t generation;
 };
 

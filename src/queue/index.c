@@ -261,7 +261,9 @@ index_move_message(struct message *m, const struct message_position *to)
     m->unacked_order = to->since;
     m->dead_reason = to->dead_reason;
     if (m->state != MESSAGE_LEASED || to->state != MESSAGE_LEASED)
-        m->sent_seq = 0; /* Also resets m->poller, which lasts as long as the lease. */
+        /* This also resets m->poller, which shares this storage and must be kept while
+         * a lease continues. */
+        m->sent_seq = 0;
     m->state = to->state;
     m->was_sent = m->is_unseen = false;
     link_to_state(q, m);

@@ -564,8 +564,9 @@ keys_previous(const struct message *m)
     return node == NULL ? NULL : message_of(node);
 }
 
-/* The in-flight messages of a key come from one reply, so they are among its first messages. The
- * search ends when it has seen all of them. */
+/* The in-flight messages of an ordered message key were delivered in one receive reply,
+ * so they are among the key's first messages. The search ends when it has seen all of
+ * them. */
 struct message *
 keys_next_in_flight(const struct message *m)
 {

@@ -22,8 +22,9 @@ bool leased_is_taken(const struct queue *q, uint64_t until_ms, uint64_t order);
 /* Returns the message whose lease ends first, or NULL if there is none. */
 struct message *leased_first(const struct queue *q);
 
-/* Returns the first leased message that does not sort before this lease end and order
- * number, or NULL. */
+/* Returns the first leased message at or after the position (until_ms, order), or NULL.
+ * Leased messages are sorted by the expiry time of the lease and then by order
+ * number. */
 struct message *leased_from(const struct queue *q, uint64_t until_ms, uint64_t order);
 
 /* Returns the message whose lease ends next after that of m, or NULL. */

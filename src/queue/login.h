@@ -35,8 +35,9 @@ login_generation(const struct login_secret *login)
     return login->revocations + 1;
 }
 
-/* Returns false if a rotation with --close has revoked `credential`, which is a password of
- * the same queue and role as `login`. */
+/* Returns true if `credential` is still valid, and false if a password rotation with
+ * --close has revoked it. `credential` must come from a login to the queue and role to
+ * which `login` belongs. */
 static inline bool
 login_accepts(const struct login_secret *login, struct credential credential)
 {

@@ -71,11 +71,16 @@ void message_to_dlq(struct state *s,
 
 /* --- Failed deliveries (queue/requeue.c) --- */
 
-/* What the end of a delivery shows about its message. */
+/* Says whether a message is to blame for a delivery that ended without an ack. This
+ * decides whether the message can be dead-lettered. */
 enum blame {
-    BLAME_FAILURE,   /* The message has failed, so it is dead-lettered at its limit. */
-    BLAME_SOLO_LOSS, /* Likewise, and the message may have crashed its consumer. */
-    BLAME_SHARED_LOSS, /* Another message may be the cause, so this one is always requeued. */
+    BLAME_FAILURE, /* The message has failed, so it is dead-lettered at its limit. */
+    /* The consumer was lost while it had only this message, which may have crashed it.
+     * The message is dead-lettered at its limit. */
+    BLAME_SOLO_LOSS,
+    /* The consumer was lost while it had several messages. Any of them may be the
+     * cause, so this message is always requeued. */
+    BLAME_SHARED_LOSS,
     BLAME_NONE, /* The consumer has left on purpose, so the message is always requeued. */
 };
 

@@ -54,7 +54,9 @@ struct producer {
      * `id` is a secret. */
     uint64_t number;
     struct uuid id;
-    uint64_t account; /* The account of the first login (queue/account.h). */
+    /* The account that is charged for the producer (queue/account.h). It belongs to the
+     * tenant whose login created the producer. */
+    uint64_t account;
     struct producer_fields fields;
     struct producer_publish *ring;
     uint32_t capacity; /* The number of slots in `ring`, a power of two or 0. */

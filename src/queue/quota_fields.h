@@ -20,8 +20,9 @@
 #define KEY_ANONYMOUS 1 /* An AMQP client on a listener without authentication. */
 #define KEY_FIRST     2
 
-/* Marks a tenant number (login_token.tenant) whose lower 32 bits are the number of a queue
- * instead of an access key. */
+/* A flag in a tenant number (login_token.tenant). If it is set, the lower 32 bits are
+ * the number of a queue that has no owner. Otherwise they are the number of an access
+ * key. */
 #define TENANT_OF_QUEUE (UINT64_C(1) << 32)
 
 /* The quotas, as X(constant, name, is_bytes, is_rate, help). Records and error codes use a
@@ -53,14 +54,16 @@ enum quota_id {
 struct quota_info {
     const char *name;
     bool is_bytes;
-    bool
-        is_rate; /* A rate has no fixed capacity, so its automatic quota is unlimited. */
+    /* True if the quota limits a rate. Rates have no fixed total to divide among the
+     * tenants, so an automatic rate quota is unlimited. */
+    bool is_rate;
     const char *help;
 };
 
 /* The quotas of one access key. In a zeroed struct, all quotas are automatic. */
 struct quotas {
-    /* True if the key has the admin permission on *. Its automatic quotas are unlimited. */
+    /* True if the access key has the admin permission on "*" (all queues). The
+     * automatic quotas of such a key are unlimited. */
     bool is_exempt;
     uint16_t
         explicit_mask; /* Has bit 1 << id set for each quota that is not automatic. */
@@ -94,8 +97,9 @@ quota_set(struct quotas *quotas, enum quota_id id, uint64_t value)
     quotas->values[id] = value == QUOTA_AUTO ? 0 : value;
 }
 
-/* Returns the limit that applies. It differs from quota_get() only where an automatic quota
- * means QUOTA_UNLIMITED. */
+/* Returns the quota to enforce. The result is that of quota_get(), except that
+ * QUOTA_AUTO becomes QUOTA_UNLIMITED for a rate and for an access key with is_exempt
+ * set. */
 static inline uint64_t
 quota_limit(const struct quotas *quotas, enum quota_id id)
 {

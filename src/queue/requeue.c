@@ -106,14 +106,16 @@ count_loss(struct delivery_info *delivery, const struct requeue *how)
         delivery->solo_losses++;
     if (how->blame == BLAME_SHARED_LOSS && delivery->shared_losses < UINT8_MAX)
         delivery->shared_losses++;
-    /* A consumer has survived the message, so the message did not cause the earlier losses. */
+    /* If the consumer itself has reported the failure, the message did not crash it.
+     * The message is then no longer blamed for the consumers that were lost earlier. */
     if (how->blame == BLAME_FAILURE && !how->is_unseen &&
         how->kind != MSG_HISTORY_OVERDUE)
         delivery->shared_losses = delivery->solo_losses = 0;
 }
 
-/* Returns true if `earlier` may affect m. A durability-0 message must not affect a durable
- * one, because followers do not have it. */
+/* Returns true if `earlier`, a preceding message with the same message key, can block
+ * m. A durability-0 message cannot block a durable one, because followers do not have
+ * it and would compute a different result. */
 static bool
 may_block(const struct message *earlier, const struct message *m)
 {
@@ -127,7 +129,8 @@ is_blocked(const struct message *m)
 {
     if (m->state != MESSAGE_LEASED || !keys_keep_order(m->queue))
         return false;
-    /* bound: the messages of one reply, because a reply begins with the key's first message */
+    /* bound: the messages of one receive reply, because a reply always begins with the
+     * first message of a message key */
     for (const struct message *earlier = keys_previous(m); earlier != NULL;
          earlier = keys_previous(earlier))
         if (may_block(earlier, m))
@@ -135,9 +138,10 @@ is_blocked(const struct message *m)
     return m->delivery.is_blocked;
 }
 
-/* Marks the leased messages that follow m in its ordered key, when the lease of m ends without a
- * delete. They need the mark because m may be dead-lettered or paged out by the time that their
- * own leases end. */
+/* Sets is_blocked in the leased messages that follow m and have the same ordered
+ * message key, so that their deliveries do not count. Call it when the lease of m ends
+ * without a delete. The flag is needed because m may have been dead-lettered or paged
+ * out when their own leases end. */
 static void
 block_followers(struct state *s, const struct message *m)
 {

@@ -110,8 +110,9 @@ enum queue_tier {
     TIER_DEV = 1, /* The base protocol's Dev/test tier. */
 };
 
-/* The permission that a change of a setting requires. It is the permission of the command that
- * has the same effect, so that a setting cannot be used to bypass that command's check. */
+/* The permission that is required to change a setting. If a command has the same effect
+ * as the setting, both require the same permission, so that the setting cannot be used
+ * to bypass the command's check. */
 enum setting_guard {
     /* The manage or admin permission. Such a setting can at worst delete the queue's messages,
      * as a purge does. Only these settings and GUARD_TARGET settings may be writable with

@@ -52,8 +52,8 @@ enum snapshot_frame {
     SNAPSHOT_BACKLOG = 20, /* The manifest entry of one backlog segment. */
     /* A producer of the preceding queue, with its in-flight window. */
     SNAPSHOT_PRODUCER = 21,
-    /* The number of the next new access key. This frame precedes the access keys, and is
-     * omitted if there has never been one. */
+    /* Contains the number that the next access key to be created will get. This frame
+     * precedes the access keys, and is omitted if no access key has ever existed. */
     SNAPSHOT_NEXT_KEY = 22,
 };
 

@@ -92,7 +92,8 @@ topic_needed_from(const struct topic *t)
     if (from >= t->end.position)
         return from == TOPIC_NOT_NEEDED ? from : t->end.position;
     const struct archive_segment *segment = topic_segment_at(t, from);
-    /* The cursor is before the first segment if the topic's own limits have trimmed it. */
+    /* No segment contains `from` if the topic's retention limits have already dropped
+     * that part of the archive. */
     return segment != NULL ? segment->start.position : topic_seek(t, 0).position;
 }
 

@@ -42,9 +42,10 @@ struct tenant {
     /* The access key with this id, or NULL if there is none. */
     const struct stored_access *key;
     struct quotas quotas; /* A copy of the key's quotas. All automatic without a key. */
-    /* The current usage as far as this node knows it. The module that enforces a quota
-     * maintains its element. Read it with tenant_usage(), because the stored bytes are in the
-     * tenant's account instead. */
+    /* How much of each quota the tenant uses, as far as this node knows. Each element
+     * is maintained by the module that enforces that quota. Read the values with
+     * tenant_usage(), because the stored bytes are counted in the tenant's account and
+     * not here. */
     uint64_t usage[QUOTA_COUNT];
     struct tenant_rate message_rate;
     struct tenant_rate byte_rate;
@@ -76,8 +77,9 @@ void tenant_put(struct state *s, struct tenant *t);
 struct tenant *
 tenant_of_key(const struct state *s, uint32_t key, const struct queue *q);
 
-/* Returns the number by which other nodes and threads know the tenant of a client with this key
- * number on the queue q. See login_token.tenant. */
+/* Returns the tenant number (see login_token.tenant) of a client of the queue q. `key`
+ * is the number of the client's access key, KEY_ANONYMOUS or KEY_NONE. Other nodes and
+ * threads identify the tenant by the returned number. */
 uint64_t tenant_number(uint32_t key, const struct queue *q);
 
 /* Returns how much of a resource the tenant uses, as far as this node knows. */

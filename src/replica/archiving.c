@@ -112,16 +112,17 @@ archiving_restored(struct replica *r)
 
 /* --- Peers --- */
 
-/* Returns true if the report shows less free space than the margin. */
+/* Returns true if the reporting node has less free disk space than it should keep for
+ * the Raft log (store/space.c). */
 static bool
 is_short(const struct store_report *report)
 {
     return report->free_bytes < report->margin_bytes;
 }
 
-/* Returns true if the peers alone form a majority of the voters that has reported
- * intact archives for at least STORAGE_STALLED_MS. If the fault that stalled this node's store
- * also affected those peers, their reports would show it within that time. If needs_space is
+/* Returns true if a majority of the voters, without this node, has reported intact
+ * archives for at least STORAGE_STALLED_MS. A fault that affects both this node's store
+ * and those peers would appear in their reports within that time. If needs_space is
  * set, peers that are short of disk space do not count. */
 static bool
 is_majority_complete(const struct replica *r, bool needs_space)
@@ -143,9 +144,11 @@ is_majority_complete(const struct replica *r, bool needs_space)
     return complete > voters / 2;
 }
 
-/* The delay gives the leader time to trim if a majority is short of space. It also ensures that
- * every valid report of a peer is newer than this node's shortage, so nodes whose disks fill at
- * the same time never rely on each other. */
+/* Nothing is evicted until this node has been short of disk space for
+ * STORAGE_STALLED_MS. If a majority is short of space, that delay gives the leader time
+ * to trim the archives. It also ensures that the peers' valid reports were made after
+ * this node's shortage began. Nodes whose disks fill at the same time therefore never
+ * rely on each other's copies. */
 enum store_eviction
 archiving_eviction(const struct replica *r)
 {
@@ -196,8 +199,9 @@ archiving_watch(struct replica *r)
     struct archiving *a = &r->archiving;
     struct storage *s = &r->stores[STORE_ARCHIVE];
     bool is_poll_due = storage_take_poll(r, s);
-    /* The store deletes trimmed files only when it gets the manifest. A flood could fill a
-     * small disk before the next poll. */
+    /* The store deletes the files of trimmed segments only when it receives a new
+     * manifest. Send one early after a trim, because fast publishers could fill a small
+     * disk before the next periodic update. */
     bool has_trimmed =
         !replica_is_transferring(r) &&
         archiving_trimmed_bytes(r) >= a->listed_trimmed_bytes + ARCHIVE_SEGMENT_BYTES;
@@ -208,7 +212,8 @@ archiving_watch(struct replica *r)
     if (!is_poll_due)
         return;
     log_trims(r);
-    /* A user or group quota makes writes fail although the disk has free space. */
+    /* Failed writes also count as a shortage, because a file system quota makes writes
+     * fail although the disk has free space. */
     if (!is_short(&s->status.report) && !s->status.is_failing)
         a->short_since_ms = 0;
     else if (a->short_since_ms == 0)

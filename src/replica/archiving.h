@@ -20,10 +20,12 @@ uint64_t archiving_trimmed_bytes(const struct replica *r);
 
 struct archiving {
     bool relies_on_peers;
-    /* The time since which this node has had less free space than the margin or has failed
-     * to write, or 0. */
+    /* The time at which this node's current shortage of disk space began, or 0 if there
+     * is none. A shortage means that writes fail or that less than the margin
+     * (store/space.c) is free. */
     uint64_t short_since_ms;
-    /* The values of archiving_trimmed_bytes() at the last log event and the last listing. */
+    /* The values of archiving_trimmed_bytes() when trims were last logged, and when the
+     * last copy of the manifest for the archive store was begun. */
     uint64_t logged_trimmed_bytes;
     uint64_t listed_trimmed_bytes;
     /* A job that will pass the archive store a copy of the manifest (the list of

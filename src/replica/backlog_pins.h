@@ -44,8 +44,10 @@ void backlog_pin_release(struct backlog_pin *pin);
 
 struct postponed_deletion {
     struct segment_name name;
-    uint64_t index;    /* The log index of the entry that removed the segment. */
-    uint64_t since_ms; /* The monotonic time at which this node applied that entry. */
+    /* The index of the log entry that removed the segment from the manifest. */
+    uint64_t index;
+    /* The monotonic time at which this node applied the log entry `index`. */
+    uint64_t since_ms;
 };
 
 struct backlog_pins {
@@ -53,18 +55,21 @@ struct backlog_pins {
     struct bytes postponed; /* An array of struct postponed_deletion, oldest first. */
 };
 
-/* Returns true, and remembers the deletion, if a pin covers the segment or if the deletion's index
- * is above retain_after. */
+/* Postpones the deletion of a segment's file and returns true if the file must be kept.
+ * That is the case if a pin covers the segment, or if the segment was removed after the
+ * log index retain_after, so that a lagging member may need it. */
 bool backlog_pins_postpone(struct backlog_pins *p,
                            const struct postponed_deletion *deletion,
                            uint64_t retain_after);
 
-/* Returns the oldest postponed deletion whose index is above retain_after, or NULL. */
+/* Returns the oldest postponed deletion of a segment that was removed after the log
+ * index retain_after, or NULL. */
 const struct postponed_deletion *
 backlog_pins_first_retained(const struct backlog_pins *p, uint64_t retain_after);
 
-/* Calls remove_cb for each postponed deletion whose index is at most retain_after and that no pin
- * prevents any more. If is_full is true, first revokes the pins that prevent one. */
+/* Calls remove_cb for each postponed deletion that can now proceed, because no pin
+ * covers the segment and it was removed at or before the log index retain_after. If the
+ * disk is full (is_full), first revokes all pins that cover a postponed deletion. */
 void backlog_pins_collect(struct backlog_pins *p,
                           uint64_t retain_after,
                           bool is_full,

@@ -276,9 +276,10 @@ check_own_clock(struct cluster_clock *t, uint64_t now_ms)
     return (struct clock_event){is_skewed ? "clock.skewed" : "clock.in_sync", skew_ms};
 }
 
-/* Sets t->stale_until_ms if the time since the last tick shows that this process was suspended.
- * The periods of distrust are at least CLUSTER_CLOCK_EVERY_MS apart, so a node that stalls
- * repeatedly can still become the leader. */
+/* Sets t->stale_until_ms if the time since the last tick shows that this process was
+ * suspended. The peers' clock readings are considered stale until that time. Two such
+ * periods are at least CLUSTER_CLOCK_EVERY_MS apart, so a node that stalls repeatedly
+ * can still become the leader. */
 static void
 detect_suspension(struct cluster_clock *t, uint64_t now_ms)
 {

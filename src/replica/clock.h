@@ -90,8 +90,9 @@ struct cluster_clock {
     /* The term of the leader from which the cluster time in `time` comes. */
     uint64_t term;
     bool is_leader;
-    /* The monotonic time until which the peers' readings may be older than they appear, because
-     * their frames waited in the sockets while this process was suspended. */
+    /* Until this monotonic time, the clock readings from the peers may be older than
+     * they appear, because they waited in the socket buffers while this process was
+     * suspended. */
     uint64_t stale_until_ms;
     bool is_slowed; /* True while cluster time runs at half speed. */
     /* Where cluster time is relative to the clocks of a majority (struct

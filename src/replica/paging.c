@@ -35,12 +35,14 @@ lacks_segments(const struct storage *s)
     return report->suspect + report->missing + report->lost > 0;
 }
 
-/* Returns the index of this node's newest snapshot if another member may need that snapshot, or
- * the one in progress, in order to catch up. The files of segments that were removed after that
- * index must be retained (backlog_pins.h).
+/* Returns the log index after which the files of removed segments must be kept for
+ * lagging members (backlog_pins.h), or UINT64_MAX if none must be kept. The result is
+ * the index of this node's newest snapshot, if another member may need that snapshot or
+ * the one in progress to catch up.
  *
- * Returns UINT64_MAX if no file must be retained. A node with a full disk retains none. Neither
- * does a node that lacks a file, because its store would try to repair a removed segment. */
+ * A node keeps no such files if its disk is full. It also keeps none while a segment
+ * file is missing, because its store would try to repair a segment that was already
+ * removed. */
 static uint64_t
 retain_after(const struct replica *r)
 {
@@ -97,8 +99,9 @@ paging_restored(struct replica *r)
     storage_post(&r->stores[STORE_BACKLOG], job);
 }
 
-/* Deletes the files that no longer have to be retained. Requests a snapshot if the previous
- * snapshot has kept a file on disk for PAGING_RETAIN_MS. */
+/* Deletes the files of removed segments that no longer have to be kept. If a file has
+ * been kept for PAGING_RETAIN_MS because the newest snapshot lists it, requests a new
+ * snapshot so that the file can be deleted. */
 static void
 delete_postponed(struct replica *r)
 {

@@ -9,8 +9,9 @@
 /* Reported sizes are capped at this value, so that arithmetic on them cannot overflow. */
 #define SIZE_MAX_BYTES (UINT64_C(1) << 56)
 
-/* Without archives, queues leave only this part of the margin free. It is just above the limit at
- * which the backlog store reports a full disk (store/space.c). */
+/* If there are no archives, queues must leave only this many sixteenths of the margin
+ * free for the Raft log. The value is just above the limit at which the backlog store
+ * reports a full disk (store/space.c). */
 #define QUEUES_ONLY_SIXTEENTHS 9
 
 static const struct disk_space UNLIMITED = {.free_bytes = INT64_MAX};
@@ -21,13 +22,15 @@ capped(uint64_t size_bytes)
     return (int64_t)min_u64(size_bytes, SIZE_MAX_BYTES);
 }
 
-/* Returns the space that a node would have if its files matched a manifest of manifest_bytes.
- * The result does not change when the node deletes a trimmed file, so an outdated report cannot
- * cause a second trim.
+/* Returns the free space that a node would have if its segment files had the total size
+ * manifest_bytes, which is the size that the manifest lists. The result does not change
+ * when the node deletes a trimmed file, so an outdated report cannot cause a second
+ * trim.
  *
- * Trimming is irreversible, so the estimate is optimistic in two cases. A node without a recent
- * report counts as unlimited. Missing files count only once the node has no space to fetch them,
- * because its archive file system may just be unmounted. */
+ * Trimming is irreversible, so the estimate is optimistic in two cases. A node without
+ * a recent report counts as having unlimited space. The size of missing files is
+ * subtracted only if the node has no space left to fetch them, because its archive file
+ * system may just be unmounted. */
 static struct disk_space
 space_of_node(const struct replica *r,
               enum store_kind kind,
@@ -87,8 +90,9 @@ replica_watch_space(struct replica *r)
         broker_set_free_space(
             r->broker, STORE_ARCHIVE,
             space_of_majority(r, STORE_ARCHIVE, archive_manifest_bytes(r->state)));
-    /* Queues can take the space of the archives even before they page out any message. The
-     * backlog store measures their disk, so it must be active if there are archives. */
+    /* Queues can use up the disk space that archives need, even before any message is
+     * paged out. Only the backlog store measures the free space for queues, so activate
+     * it if there are archives. */
     if (!storage_activate(&r->stores[STORE_BACKLOG], has_archives))
         return;
     struct disk_space space =

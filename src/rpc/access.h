@@ -57,8 +57,9 @@ struct access_key {
     /* The sizes of the current and the previous secret. 0 if that secret is absent. */
     uint8_t secret_size[2];
     uint8_t rule_count;
-    uint32_t
-        number; /* See KEY_FIRST. KEY_NONE for the permissions of a queue password. */
+    /* The number of the access key (see KEY_FIRST), or KEY_NONE if this struct holds
+     * the permissions of a queue password. */
+    uint32_t number;
     struct quotas quotas;
     uint32_t generation; /* See record_access.generation. */
     /* The cluster time at which the previous secret, secret[1], expires. */
@@ -77,8 +78,8 @@ struct access_keys {
     /* True if this node has been out of contact with the leader for so long that it accepts
      * no access key. The set is then empty. */
     bool is_suspended;
-    /* The time at which the first previous secret expires and the set must be replaced, or
-     * UINT64_MAX. */
+    /* The earliest time at which the previous secret of a rotated key expires, or
+     * UINT64_MAX. The set must be rebuilt at that time. */
     uint64_t expires_ms;
     /* The keys sorted by number. The array is in the same allocation as the set. */
     const struct access_key **by_number;
@@ -156,8 +157,8 @@ bool access_is_same_secret(struct slice a, struct slice b);
  * instead of consume. Only the core thread knows whether a name is such a queue, so the
  * protocol computes the result for both cases. */
 struct access_verdict {
-    /* The permissions that were checked. The leader repeats the check, because the key may
-     * change while the request waits. */
+    /* The permissions that were checked. The leader checks them again, because the
+     * access key may change before the leader handles the request. */
     uint8_t needed;
     bool denies_queue;
     bool denies_dlq;

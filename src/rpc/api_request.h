@@ -257,8 +257,9 @@ api_credential(const struct api_request *api_request)
     return (struct credential){api_request->key, api_request->generation};
 }
 
-/* Records the protocol and the access key that signed the request, for the audit log or in
- * the client's identity. Does nothing if api_request is NULL. */
+/* Stores in the request which access key signed it and through which protocol it
+ * arrived. The audit log and the consumer's identity (rpc/identity.h) use this
+ * information. Does nothing if api_request is NULL. */
 void api_request_set_actor(struct api_request *api_request,
                            const struct access_key *key,
                            enum actor_via via);

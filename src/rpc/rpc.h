@@ -279,9 +279,9 @@ struct access_key;
 /* A holdfastctl command from a client with an admin login. */
 struct admin_remote {
     struct blob *request; /* The JSON object as received. */
-    /* The broker fills in the next five fields: the client's permissions, which the
-     * request owns, its credential, its identity for the audit log, and the number and name of the
-     * queue that it logged in to. */
+    /* The broker fills in the next five fields. They contain the client's permissions
+     * (a copy that the request owns), the client's credential, its identity for the
+     * audit log, and the number and name of the queue to which the client logged in. */
     struct access_key *caller;
     struct credential credential;
     struct actor actor;
@@ -379,8 +379,8 @@ struct login_settings {
 };
 
 struct login_fields {
-    /* The login of an AMQP link. For a link, `identity` and `role` are the only other
-     * fields that are used. */
+    /* The parameters for attaching an AMQP link. Of the other fields, such a login uses
+     * only `identity` and `role`. */
     struct link_fields link;
     struct client_identity identity; /* Only used for a consumer. */
     uint32_t queue;                  /* The queue number, derived from the host name. */

@@ -59,11 +59,13 @@ archive_write(struct segment_store *k, const struct store_entry *entries, size_t
 
 /* --- Eviction --- */
 
-/* A file that may be evicted. The fields after `segment` rank it, most significant first. */
+/* A candidate for eviction. is_evicted_before() compares candidates by the fields after
+ * `segment`, in the order in which they are declared. */
 struct victim {
     struct stored_segment *segment;
-    /* The segment's wanted_until_ms if the broker has recently read it, otherwise 0. Such
-     * segments are evicted last, least recently read first. */
+    /* The segment's wanted_until_ms if the broker has recently read the segment, and
+     * otherwise 0. Recently read segments are evicted after all others, starting with
+     * the one that was read longest ago. */
     uint64_t wanted_until_ms;
     bool is_needed;       /* True if a subscription may still need the segment. */
     uint64_t topic_bytes; /* The size of all files of the segment's topic. */
@@ -88,11 +90,16 @@ next_of_topic(const struct stored_segment *s)
                                                                            : NULL;
 }
 
-/* Replaces *best with each file of the topic that must be evicted before it. Bytes that are newer
- * than the last listing count as needed, because a subscription may have been paused since.
+/* Updates `best` if the topic has a file that should be evicted before the current
+ * candidate.
  *
- * Unless the peers have copies, this spares the small topics that the leader does not trim. A
- * failed write shows that less space is free than measured, so no topic is small then. */
+ * Unless a majority of the voters has intact archives and enough space (EVICT_ANY), two
+ * kinds of files are skipped:
+ * - Files that a subscription may need. That includes all bytes that were written since
+ *   the store last received the manifest, because a subscription may have been paused
+ *   since.
+ * - Files of small topics, which the leader does not trim either. After a failed write,
+ *   no topic counts as small, because less space is free than was measured. */
 static void
 find_victim(const struct segment_store *k,
             const struct listed_topic *t,

@@ -367,8 +367,9 @@ fetch_step(struct segment_store *k)
      * all other missing segments, because the node cannot catch up without them. */
     if (k->required.job != NULL)
         return require_step(k);
-    /* A node that has not caught up repairs only its failed writes. It cannot catch up
-     * without that, because a failed write blocks every sync and counts as a full disk. */
+    /* A node that has not caught up with the leader fetches segments only if it has
+     * failed writes to repair. It could not catch up otherwise, because a failed write
+     * blocks every sync and counts as a full disk. */
     if ((!k->view.is_current && k->failed_write_count == 0) ||
         k->counts[SEGMENT_MISSING] + k->counts[SEGMENT_LOST] == 0)
         return STORE_NEVER;

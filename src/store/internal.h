@@ -457,7 +457,8 @@ bool space_is_full(struct segment_store *k);
 /* Returns the total bytes that the store may use, or UINT64_MAX if that is unknown. */
 uint64_t space_capacity_bytes(const struct segment_store *k);
 
-/* Returns the size up to which the files of one topic count as small. */
+/* Returns the total file size up to which a topic counts as small. The files of a small
+ * topic are evicted only if the peers have copies or a write has failed. */
 uint64_t space_small_bytes(const struct segment_store *k);
 
 /* Deletes the oldest archive file of the largest topic to free disk space, as far as invariant

@@ -66,7 +66,8 @@ struct store_listing {
 
 /* The files that an archive store may evict if its disk is nearly full. */
 enum store_eviction {
-    /* The shortage is recent, and the leader may still resolve it by trimming. */
+    /* The store must not evict files, because the disk has been short of space only
+     * briefly, if at all. The leader may still free space by trimming the archives. */
     EVICT_NOTHING,
     /* The store may evict the files of large topics that no subscription needs. */
     EVICT_UNNEEDED,

@@ -24,8 +24,8 @@
 #define MARGIN_DIVISOR   3
 #define EVICT_SIXTEENTHS 12
 #define FULL_SIXTEENTHS  8
-/* The leader does not trim an archive that is smaller than 1/SMALL_DIVISOR of the free space
- * above a quarter of the margin (broker/disk_space.c). */
+/* A topic counts as small up to a size of (free space - margin / 4) / SMALL_DIVISOR.
+ * The leader does not trim the archive of such a topic (broker/disk_space.c). */
 #define SMALL_DIVISOR    128
 #define REFRESH_MS       100
 
