@@ -41,9 +41,12 @@ void
 uuid_format(const struct uuid *id, char out[UUID_TEXT_SIZE])
 {
     static const char digits[] = "0123456789abcdef";
+    /* Unrolling turns the offsets into constants. This function runs for each message. */
+#pragma GCC unroll 16
     for (int i = 0; i < UUID_SIZE; i++) {
-        out[digit_at[i]] = digits[id->b[i] >> 4];
-        out[digit_at[i] + 1] = digits[id->b[i] & 15];
+        uint8_t byte = id->b[i];
+        out[digit_at[i]] = digits[byte >> 4];
+        out[digit_at[i] + 1] = digits[byte & 15];
     }
     out[8] = out[13] = out[18] = out[23] = '-';
 }

@@ -30,25 +30,6 @@
 #include <string.h>
 
 struct message_position
-message_position(const struct message *m)
-{
-    return (struct message_position){
-        .queue = m->queue,
-        .order = m->order,
-        .ready_ms = m->ready_ms,
-        /* Copying this field also copies dead_ms and until_ms, because the three share
-         * a union. */
-        .since = m->unacked_order,
-        .consumer = m->state == MESSAGE_UNACKED ? m->consumer : NULL,
-        .credential = m->credential,
-        .delivery = m->delivery,
-        .deliveries = m->deliveries,
-        .state = m->state,
-        .dead_reason = m->dead_reason,
-    };
-}
-
-struct message_position
 message_waiting_position(const struct message *m, uint64_t order, uint64_t ready_ms)
 {
     struct message_position position = message_position(m);

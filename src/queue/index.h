@@ -51,7 +51,25 @@ void message_free(struct state *s, struct message *m);
 void message_pool_fini(struct message_pool *pool);
 
 /* Returns a copy of the message's queue, state and other mutable fields. */
-struct message_position message_position(const struct message *m);
+static inline struct message_position
+message_position(const struct message *m)
+{
+    return (struct message_position){
+        .queue = m->queue,
+        .order = m->order,
+        .ready_ms = m->ready_ms,
+        /* Copying this field also copies dead_ms and until_ms, because the three share
+         * a union. */
+        .since = m->unacked_order,
+        .consumer = m->state == MESSAGE_UNACKED ? m->consumer : NULL,
+        .credential = m->credential,
+        .delivery = m->delivery,
+        .deliveries = m->deliveries,
+        .state = m->state,
+        .dead_reason = m->dead_reason,
+    };
+}
+
 /* Returns the mutable fields that the message would have as a waiting message with this
  * order number and ready time. */
 struct message_position

@@ -1,6 +1,8 @@
 /* Finds queues, messages and sessions by name, number or id. */
 #include "queue/state.h"
 
+#include <string.h>
+
 static bool
 has_number(const void *key, const struct map_node *node)
 {
@@ -19,7 +21,8 @@ static bool
 has_message_id(const void *key, const struct map_node *node)
 {
     const struct message *m = CONTAINER_OF(node, struct message, in_by_id);
-    return uuid_compare(&m->id, key) == 0;
+    /* Unlike uuid_compare(), this comparison is inlined. It runs for each ack. */
+    return memcmp(&m->id, key, sizeof m->id) == 0;
 }
 
 static bool
