@@ -82,11 +82,17 @@ disk_space_small_bytes(const struct broker *b, const struct queue *q)
     return margin == 0 ? UINT64_MAX : free_above(b, q, margin / 4) / SMALL_DIVISOR;
 }
 
+bool
+disk_space_has_shares(const struct broker *b, const struct queue *q)
+{
+    return margin_of(b, q) != 0;
+}
+
 /* Returns true if size_bytes exceed the share of q. */
 static bool
 exceeds_share(const struct broker *b, const struct queue *q, uint64_t size_bytes)
 {
-    return margin_of(b, q) != 0 &&
+    return disk_space_has_shares(b, q) &&
            size_bytes > disk_space_free_bytes(b, q) * SHARE_MULTIPLE &&
            size_bytes > disk_space_small_bytes(b, q);
 }

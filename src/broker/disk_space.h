@@ -69,6 +69,10 @@ uint64_t disk_space_free_bytes(const struct broker *b, const struct queue *q);
  * used. */
 uint64_t disk_space_small_bytes(const struct broker *b, const struct queue *q);
 
+/* Returns true if the space on the disks that store q's messages is known. Until it is, no
+ * share applies, and disk_space_allows() and disk_space_allows_account() return true. */
+bool disk_space_has_shares(const struct broker *b, const struct queue *q);
+
 /* Returns true if the queue or topic stays within its share after it has stored size_bytes
  * more. */
 bool

@@ -122,11 +122,13 @@ publish_check_capacity(const struct broker *b,
     unsigned code = storage_quota_check(b, tenant, cost, has_dedup);
     if (code != 0 || (publish->fields.durability == 0 && q->topic == NULL))
         return code;
-    code = storage_quota_check_disk(b, tenant, q, cost);
-    if (code != 0)
-        return code;
-    if (!disk_space_allows(b, q, cost))
-        return FAILURE_NO_DISK_SPACE;
+    if (disk_space_has_shares(b, q)) {
+        code = storage_quota_check_disk(b, tenant, q, cost);
+        if (code != 0)
+            return code;
+        if (!disk_space_allows(b, q, cost))
+            return FAILURE_NO_DISK_SPACE;
+    }
     if (q->topic != NULL)
         return fanout_check(b, lq, publish);
     return b->is_full ? FAILURE_NO_DISK_SPACE : 0;
