@@ -16,6 +16,21 @@
 
 #include <assert.h>
 
+/* Returns true if the request settles an earlier delivery of the in-flight message m, for
+ * example one that timed out while the request was in transit. An ack is never stale,
+ * because it shows that the message was processed. */
+static bool
+is_stale(const struct message *m, const struct settle_fields *settle)
+{
+    if (settle->delivery_seq == 0 || settle->outcome == OUTCOME_ACK)
+        return false;
+    /* A delivery has no number if it has not been sent yet, or if a new leader has
+     * discarded the number (see continue_emitting() in reattach.c). */
+    if (m->sent_seq == 0)
+        return !m->was_sent;
+    return (uint32_t)m->sent_seq != settle->delivery_seq;
+}
+
 /* Returns the lowest error code that applies, or 0. FAILURE_NO_MESSAGE takes precedence
  * over an invalid ack value that the parser found. */
 static unsigned
@@ -25,7 +40,8 @@ check(const struct client *c, const struct request *r, struct message **ret_mess
         return r->code;
     struct message *m =
         r->settle.has_id ? queue_message(c->lq->queue, &r->settle.id) : NULL;
-    if (m == NULL || m->state != MESSAGE_UNACKED || m->consumer != c->consumer->session)
+    if (m == NULL || m->state != MESSAGE_UNACKED ||
+        m->consumer != c->consumer->session || is_stale(m, &r->settle))
         return FAILURE_NO_MESSAGE;
     if (r->code != 0)
         return r->code;

@@ -121,6 +121,7 @@ code_settle(struct codec *c, struct settle_fields *s)
     if (CODE(c, s->has_retry))
         CODE_UP_TO(c, s->retry_ms, UINT64_C(1000) * LIMIT_EXTENDED_DELAY_SECS);
     code_blob(c, &s->reason);
+    CODE(c, s->delivery_seq);
 }
 
 static void

@@ -83,7 +83,8 @@ struct rpc_msg {
      * node (broker/gateways.h). */
     uint16_t origin;
     /* For a request, the sequence number assigned by its gateway. For a presettled
-     * delivery, the delivery's sequence number for that client. */
+     * delivery, and for any delivery that has reached its AMQP link, the delivery's
+     * sequence number for that client. */
     uint32_t seq;
 };
 
@@ -213,6 +214,10 @@ struct settle_fields {
     enum outcome outcome;
     uint64_t retry_ms;
     struct blob *reason; /* The consumer's failure reason from reason_new(), or NULL. */
+    /* The sequence number of the delivery that an AMQP link settles. The deliveries to a
+     * link are numbered from 1, modulo 2^32. If it is 0, the request applies to whichever
+     * delivery of the message the consumer has. */
+    uint32_t delivery_seq;
 };
 
 /* Returns a new blob with a client's failure reason as one line that is safe to print

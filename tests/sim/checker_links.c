@@ -77,10 +77,6 @@ reported_delivery(struct sim *s, const struct sim_conn *conn, const struct deliv
     bool is_kept = m->consumer_epoch == conn->epoch ||
                    (m->has_passed && !commits_may_be_undone(s) && consumer != NULL &&
                     consumer->heard_epoch == conn->epoch);
-    /* A settlement that was in transit when its delivery timed out ends the next
-     * delivery to the same link instead. */
-    if (m->has_timed_out && m->settled_by == m->consumer)
-        is_kept = false;
     if (consumer != NULL && consumer->is_server_open && consumer->learned_us == 0 &&
         consumer->epoch == conn->epoch && is_kept && !m->has_duplicate)
         sim_violation(s, "one-link: l%llu is already in flight for client %u", number,
@@ -99,10 +95,8 @@ void
 links_timed_out(struct sim *s, const struct uuid *id)
 {
     for (uint64_t i = 0; i < s->linked_count; i++)
-        if (uuid_compare(&s->linked[i].id, id) == 0) {
+        if (uuid_compare(&s->linked[i].id, id) == 0)
             s->linked[i].consumer = 0;
-            s->linked[i].has_timed_out = true;
-        }
 }
 
 void

@@ -53,18 +53,21 @@ publish(struct sim *s, struct sim_client *c)
 }
 
 static void
-settle(struct sim *s, struct sim_client *c, uint64_t number, enum outcome outcome)
+settle(struct sim *s,
+       struct sim_client *c,
+       struct link_delivery held,
+       enum outcome outcome)
 {
-    struct linked *m = links_message(s, number);
-    struct request *r = request_about(c, RPC_SETTLE, number);
-    r->settle = (struct settle_fields){.id = m->id, .has_id = true, .outcome = outcome};
+    struct linked *m = links_message(s, held.number);
+    struct request *r = request_about(c, RPC_SETTLE, held.number);
+    r->settle = (struct settle_fields){
+        .id = m->id, .has_id = true, .outcome = outcome, .delivery_seq = held.seq};
     if (outcome == OUTCOME_RELEASE)
         r->settle.reason = reason_new(slice_of("no stock", sim_range(s, 0, 8)));
     m->may_be_gone =
         m->may_be_gone || outcome == OUTCOME_ACK || outcome == OUTCOME_REJECT;
     if (m->consumer == c->conn->number)
         m->consumer = 0;
-    m->settled_by = c->conn->number;
     client_send(s, c, r);
 }
 
@@ -108,7 +111,7 @@ static void
 forget_timed_out(struct sim *s, struct link_client *l, const struct revocation *n)
 {
     for (uint32_t i = 0; n->cause == REVOKED_TIMED_OUT && i < l->held_count; i++)
-        if (uuid_compare(&links_message(s, l->held[i])->id, &n->id) == 0)
+        if (uuid_compare(&links_message(s, l->held[i].number)->id, &n->id) == 0)
             l->held[i] = l->held[--l->held_count];
 }
 
@@ -130,14 +133,15 @@ links_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
     if (rpc->kind != RPC_DELIVERY)
         return;
     const struct delivery *d = CONTAINER_OF(rpc, struct delivery, rpc);
+    struct link_delivery held = {get_u64(d->body->data), (uint32_t)c->conn->received};
     /* Returns the message without counting a delivery, as the AMQP protocol code does
      * if the client has withdrawn its credit. */
     if (!l->is_presettled && sim_chance(s, 100)) {
-        settle(s, c, get_u64(d->body->data), OUTCOME_UNSEEN);
+        settle(s, c, held, OUTCOME_UNSEEN);
         return;
     }
     links_seen(s, d);
     assert(l->held_count < LINKS_HELD);
     if (!l->is_presettled)
-        l->held[l->held_count++] = get_u64(d->body->data);
+        l->held[l->held_count++] = held;
 }

@@ -12,6 +12,12 @@
 
 struct sim_client;
 
+/* A delivery that a consumer has not settled yet. */
+struct link_delivery {
+    uint64_t number; /* The number of the message. */
+    uint32_t seq;    /* See settle_fields.delivery_seq. */
+};
+
 /* A client's view of its single link. */
 struct link_client {
     bool is_producer;
@@ -22,7 +28,7 @@ struct link_client {
     uint64_t limit;
     uint64_t heard_us;
     uint64_t hangs_until_us; /* The consumer settles no message before this time. */
-    uint64_t held[LINKS_HELD];
+    struct link_delivery held[LINKS_HELD];
     uint32_t held_count;
 };
 
@@ -34,8 +40,6 @@ struct linked {
     uint64_t consumer_epoch; /* The leader epoch of that delivery. */
     /* True if the consumer's node has passed the delivery to the client. */
     bool has_passed;
-    bool has_timed_out;   /* True if ack-timeout-secs has ended a delivery. */
-    uint64_t settled_by;  /* The connection that sent the last settlement, or 0. */
     uint64_t counts_seen; /* One bit for each delivery count that a client has seen. */
     bool is_confirmed;
     /* True if the message may be missing, because a client tried to remove it or it has

@@ -61,8 +61,10 @@ requeue_waiting(struct amqp *a, struct amqp_link *link)
             amqp_link_request(a, link, RPC_SETTLE, slice_of(NULL, 0), 0);
         if (r == NULL)
             return;
-        r->settle = (struct settle_fields){
-            .id = d->id, .has_id = true, .outcome = OUTCOME_UNSEEN};
+        r->settle = (struct settle_fields){.id = d->id,
+                                           .has_id = true,
+                                           .outcome = OUTCOME_UNSEEN,
+                                           .delivery_seq = d->rpc.seq};
         skip_delivery(a, link, d);
     }
 }
@@ -118,6 +120,7 @@ amqp_set_credit(struct amqp *a, struct amqp_link *link, uint32_t credit, bool is
 void
 amqp_deliver(struct amqp *a, struct amqp_link *link, struct delivery *d)
 {
+    d->rpc.seq = ++link->last_delivery_seq;
     list_push_back(&link->waiting, &d->rpc.in_queue);
     update(a, link);
 }
@@ -196,14 +199,15 @@ send_transfer(struct amqp *a,
 
 /* Records the next delivery as unsettled. Returns false if out of memory. */
 static bool
-await_outcome(struct amqp_link *link, const struct uuid *message)
+await_outcome(struct amqp_link *link, const struct delivery *d)
 {
     struct amqp_unsettled *u = mem_try_alloc(sizeof *u);
     if (u == NULL)
         return false;
     *u = (struct amqp_unsettled){.in_session.number = link->session->next_delivery,
                                  .link = link,
-                                 .message = *message};
+                                 .message = d->id,
+                                 .delivery_seq = d->rpc.seq};
     tree_insert(&link->session->unsettled, &u->in_session.node);
     list_push_back(&link->unsettled, &u->in_link);
     return true;
@@ -217,7 +221,7 @@ begin_delivery(struct amqp *a, struct amqp_link *link)
     struct amqp_header header;
     bool is_copied = amqp_message_needs_copy(d);
     if ((is_copied && !amqp_message_convert(d)) ||
-        (!link->is_presettled && !await_outcome(link, &d->id))) {
+        (!link->is_presettled && !await_outcome(link, d))) {
         a->stream->ending = ENDING_NO_MEMORY;
         return;
     }

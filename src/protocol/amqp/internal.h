@@ -53,6 +53,7 @@ struct amqp_unsettled {
     struct list_node in_link;
     struct amqp_link *link;
     struct uuid message;
+    uint32_t delivery_seq; /* See settle_fields.delivery_seq. */
 };
 
 /* A producer's delivery, from its first frame to its outcome. */
@@ -108,6 +109,7 @@ struct amqp_link {
     /* The total number of deliveries that have left the list `waiting`. The credit that
      * is sent to the broker is this number plus the link's credit. */
     uint64_t handled;
+    uint32_t last_delivery_seq; /* The number of the latest delivery from the broker. */
     uint64_t sent_end; /* The output position at which the last delivery ends. */
     struct credit_fields reported; /* The credit that was last sent to the broker. */
     bool is_draining;

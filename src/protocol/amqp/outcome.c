@@ -75,6 +75,7 @@ settle_range(struct amqp *a,
             .has_id = true,
             .outcome = outcome,
             .reason = reason == NULL ? NULL : blob_get(reason),
+            .delivery_seq = u->delivery_seq,
         };
         amqp_account_sending(a, u->link, &u->message);
         amqp_unsettled_free(u);
@@ -107,8 +108,8 @@ amqp_on_disposition(struct amqp *a, struct amqp_session *session, struct amqp_fi
     settle_range(a, session, range, &state, is_settled);
 }
 
-/* If the broker rejected the settle request, the message was not in flight on this
- * link. The delivery is then settled without an outcome. */
+/* If the broker rejected the settle request, the delivery had already ended. It is then
+ * settled without an outcome. */
 void
 amqp_settle_replied(struct amqp *a, struct amqp_link *link, const struct request *r)
 {

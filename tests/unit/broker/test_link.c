@@ -247,6 +247,51 @@ START_TEST(a_release_uses_the_consumers_retry_delay)
 }
 END_TEST
 
+static void
+settle_delivery(char letter, enum outcome outcome, uint32_t delivery_seq)
+{
+    struct request *r = settle_request(letter, outcome, NULL);
+    r->settle.delivery_seq = delivery_seq;
+    world_send(&w, r);
+}
+
+/* Delivers message a to the first link, lets it time out, and delivers it there again. */
+static void
+time_out_and_redeliver(void)
+{
+    set_setting(&w, SETTING_ACK_TIMEOUT_SECS, 5);
+    publish("a", 0);
+    attach(FIRST, 10);
+    ck_assert_str_eq(drain_output(), "2:a1");
+    world_tick(&w, 5000);
+    ck_assert_str_eq(drain_output(), "2:gone 2:a2");
+}
+
+START_TEST(a_late_outcome_does_not_end_the_next_delivery)
+{
+    static const enum outcome outcomes[] = {OUTCOME_REJECT, OUTCOME_RELEASE,
+                                            OUTCOME_UNSEEN};
+    time_out_and_redeliver();
+    settle_delivery('a', outcomes[_i], 1);
+    ck_assert_str_eq(drain_output(), "2:301");
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 1);
+    settle_delivery('a', OUTCOME_UNSEEN, 2);
+    ck_assert_str_eq(drain_output(), "2:a2");
+    /* The second and third deliveries have the same delivery count. */
+    settle_delivery('a', outcomes[_i], 2);
+    ck_assert_str_eq(drain_output(), "2:301");
+}
+END_TEST
+
+START_TEST(a_late_ack_removes_a_message_that_has_returned_to_its_link)
+{
+    time_out_and_redeliver();
+    settle_delivery('a', OUTCOME_ACK, 1);
+    ck_assert_str_eq(drain_output(), "");
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
+}
+END_TEST
+
 START_TEST(a_reason_is_replicated_and_rolled_back_with_its_entry)
 {
     publish("a", 0);
@@ -413,6 +458,8 @@ suite_link(void)
     tcase_add_test(tc, a_new_leader_requeues_the_messages_of_links_immediately);
     tcase_add_test(tc, a_presettled_delivery_is_sent_only_after_its_removal_commits);
     tcase_add_test(tc, a_release_uses_the_consumers_retry_delay);
+    tcase_add_loop_test(tc, a_late_outcome_does_not_end_the_next_delivery, 0, 3);
+    tcase_add_test(tc, a_late_ack_removes_a_message_that_has_returned_to_its_link);
     tcase_add_test(tc, a_reason_is_replicated_and_rolled_back_with_its_entry);
     tcase_add_test(tc, a_message_past_its_ttl_is_not_delivered);
     tcase_add_test(tc, bulk_expiry_removes_all_expired_messages_except_dead_letters);

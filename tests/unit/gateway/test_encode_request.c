@@ -152,8 +152,8 @@ END_TEST
 
 START_TEST(a_settle_round_trips)
 {
-    static const struct settle_fields sample = {ID(1),          true,       true,
-                                                OUTCOME_UNSEEN, UINT32_MAX, NULL};
+    static const struct settle_fields sample = {
+        ID(1), true, true, OUTCOME_UNSEEN, UINT32_MAX, NULL, UINT32_MAX - 1};
     struct request *r = request_of(RPC_SETTLE);
     memcpy(&r->settle, &sample, sizeof sample);
     r->settle.reason = reason_new(slice_from_text("why"));

@@ -153,6 +153,24 @@ START_TEST(a_release_just_before_a_detach_counts_once)
 }
 END_TEST
 
+START_TEST(a_release_in_transit_at_the_ack_timeout_does_not_end_the_next_delivery)
+{
+    struct record_settings_set change = {1, {{SETTING_ACK_TIMEOUT_SECS, 5}}};
+    uint64_t batch;
+    ck_assert_int_eq(
+        broker_set_settings(rig.world.b, slice_from_text("demo"), &change, &batch),
+        ST_OK);
+    publish("VALUE'a'", 0);
+    send_frames(CREDIT(0, 10));
+    EXPECT(FIRST("a"));
+    world_tick(&rig.world, 5000); /* The link has not received the revocation yet. */
+    send_frames("DISPOSITION(yes 0 0 yes RELEASED())");
+    EXPECT(AGAIN("a"));
+    send_frames("DISPOSITION(yes 1 1 yes RELEASED())");
+    EXPECT("TRANSFER(*) HEADER(no 4 _ no 2) VALUE'a'");
+}
+END_TEST
+
 START_TEST(drain_reply_follows_its_messages_when_the_window_opens)
 {
     publish("VALUE'a'; DATA*100000*", 0);
@@ -335,6 +353,8 @@ suite_consumer(void)
     tcase_add_test(tc, a_range_may_be_wide_and_may_wrap_but_not_run_backwards);
     tcase_add_test(tc, revoked_credit_preserves_order_and_delivery_count);
     tcase_add_test(tc, a_release_just_before_a_detach_counts_once);
+    tcase_add_test(
+        tc, a_release_in_transit_at_the_ack_timeout_does_not_end_the_next_delivery);
     tcase_add_test(tc, drain_reply_follows_its_messages_when_the_window_opens);
     tcase_add_test(tc, cancelled_drain_consumes_no_credit);
     tcase_add_test(tc, presettled_messages_wait_for_credit_rather_than_get_lost);
