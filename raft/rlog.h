@@ -328,6 +328,9 @@ uint64_t rlog_log_bytes(const struct rlog *r);
  * covers. */
 uint64_t rlog_retained_bytes(const struct rlog *r);
 
+/* Returns the size of the retained entries after `index`, which may have any value. */
+uint64_t rlog_bytes_after(const struct rlog *r, uint64_t index);
+
 /* Returns true if this node's disk is full. */
 bool rlog_is_full(const struct rlog *r);
 /* Returns the duration of a recent write or fsync that took at least a second, or 0 if

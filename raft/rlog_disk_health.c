@@ -56,8 +56,18 @@ rlog_is_slow(const struct rlog *r)
 uint64_t
 rlog_retained_bytes(const struct rlog *r)
 {
+    return rlog_bytes_after(r, 0);
+}
+
+uint64_t
+rlog_bytes_after(const struct rlog *r, uint64_t index)
+{
+    if (index >= r->log.last)
+        return 0;
+    if (index < r->log.first)
+        index = r->log.first - 1;
     return rlog_entries_bytes(&r->log, r->log.last) -
-           rlog_entries_bytes(&r->log, r->log.first - 1);
+           rlog_entries_bytes(&r->log, index);
 }
 
 uint64_t

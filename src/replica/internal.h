@@ -97,6 +97,8 @@ struct replica {
     uint64_t move_at_ms;
     uint64_t space_at_ms;      /* When the broker next learns the free disk space. */
     uint64_t space_lead_count; /* The value of lead_count when it last did. */
+    /* The value of last_applied when the space for queues was last updated. */
+    uint64_t space_index;
     /* The log index that the snapshot requested by replica_request_snapshot() must at
      * least cover, or 0 if there is no request. */
     uint64_t snapshot_floor;

@@ -9,10 +9,10 @@
 /* Reported sizes are capped at this value, so that arithmetic on them cannot overflow. */
 #define SIZE_MAX_BYTES (UINT64_C(1) << 56)
 
-/* If there are no archives, queues must leave only this many sixteenths of the margin
- * free for the Raft log. The value is just above the limit at which the backlog store
- * reports a full disk (store/space.c). */
-#define QUEUES_ONLY_SIXTEENTHS 9
+/* The space for queues is also updated whenever the Raft log has grown by this much. */
+#define UPDATE_LOG_BYTES  (256u << 10)
+/* The largest size of a Raft log segment (DISK_SEGMENT_BYTES in raft/disk/disk.h). */
+#define LOG_SEGMENT_BYTES (16u << 20)
 
 static const struct disk_space UNLIMITED = {.free_bytes = INT64_MAX};
 
@@ -30,7 +30,10 @@ capped(uint64_t size_bytes)
  * Trimming is irreversible, so the estimate is optimistic in two cases. A node without
  * a recent report counts as having unlimited space. The size of missing files is
  * subtracted only if the node has no space left to fetch them, because its archive file
- * system may just be unmounted. */
+ * system may just be unmounted.
+ *
+ * For queues, the growth of the Raft log since the report counts as used. The log retains a minimum
+ * number of entries, so during a flood of large messages it grows as fast as the backlog. */
 static struct disk_space
 space_of_node(const struct replica *r,
               enum store_kind kind,
@@ -45,6 +48,8 @@ space_of_node(const struct replica *r,
     if (lacking_bytes > 0 && report->missing > 0 &&
         report->free_bytes >= report->margin_bytes + ARCHIVE_SEGMENT_BYTES)
         lacking_bytes = 0;
+    if (kind == STORE_BACKLOG)
+        lacking_bytes += capped(rlog_bytes_after(r->rlog, report->index));
     return (struct disk_space){capped(report->free_bytes) - lacking_bytes,
                                (uint64_t)capped(report->margin_bytes)};
 }
@@ -78,18 +83,22 @@ space_of_majority(const struct replica *r,
     return spaces[count / 2];
 }
 
-void
-replica_watch_space(struct replica *r)
+/* Returns the part of the margin that queues leave free in a cluster without archives. The backlog
+ * store reports a full disk below half of the margin (store/space.c), and all publishes then fail.
+ * The log allocates a whole segment at a time, so at least one segment must fit above that limit.
+ * On a small disk, a segment has at most 1/8 of the disk, which is 3/8 of the margin. */
+static uint64_t
+queues_only_margin_bytes(uint64_t margin_bytes)
 {
-    if (r->now_ms < r->space_at_ms && r->space_lead_count == r->lead_count)
-        return;
-    r->space_lead_count = r->lead_count;
-    r->space_at_ms = r->now_ms + UPDATE_MS;
+    uint64_t segment_bytes = min_u64(LOG_SEGMENT_BYTES, margin_bytes / 8 * 3);
+    return margin_bytes / 2 + max_u64(margin_bytes / 16, segment_bytes);
+}
+
+static void
+update_backlog_space(struct replica *r)
+{
     bool has_archives = r->stores[STORE_ARCHIVE].is_active;
-    if (has_archives)
-        broker_set_free_space(
-            r->broker, STORE_ARCHIVE,
-            space_of_majority(r, STORE_ARCHIVE, archive_manifest_bytes(r->state)));
+    r->space_index = r->last_applied;
     /* Queues can use up the disk space that archives need, even before any message is
      * paged out. Only the backlog store measures the free space for queues, so activate
      * it if there are archives. */
@@ -98,6 +107,24 @@ replica_watch_space(struct replica *r)
     struct disk_space space =
         space_of_majority(r, STORE_BACKLOG, r->state->backlog_bytes);
     if (!has_archives)
-        space.margin_bytes = space.margin_bytes / 16 * QUEUES_ONLY_SIXTEENTHS;
+        space.margin_bytes = queues_only_margin_bytes(space.margin_bytes);
     broker_set_free_space(r->broker, STORE_BACKLOG, space);
+}
+
+void
+replica_watch_space(struct replica *r)
+{
+    if (r->now_ms < r->space_at_ms && r->space_lead_count == r->lead_count) {
+        if (r->stores[STORE_BACKLOG].is_active &&
+            rlog_bytes_after(r->rlog, r->space_index) >= UPDATE_LOG_BYTES)
+            update_backlog_space(r);
+        return;
+    }
+    r->space_lead_count = r->lead_count;
+    r->space_at_ms = r->now_ms + UPDATE_MS;
+    if (r->stores[STORE_ARCHIVE].is_active)
+        broker_set_free_space(
+            r->broker, STORE_ARCHIVE,
+            space_of_majority(r, STORE_ARCHIVE, archive_manifest_bytes(r->state)));
+    update_backlog_space(r);
 }

@@ -59,6 +59,9 @@ update_status(struct segment_store *k,
     k->view = *view;
     k->is_view_outdated = false;
     reclaim_query(k);
+    /* The free space must be as recent as the report's file_bytes and index, because the leader
+     * subtracts only what was written after them. */
+    k->space_at_ms = 0;
     space_refresh(k);
     if (view->eviction == EVICT_ANY && space_needs_eviction(k))
         write_abandon_failed(k);
