@@ -2,7 +2,7 @@
 // The diskfull drill, whose script creates the file systems. Every confirmed message must be delivered, and none may be
 // redelivered after its ack was confirmed. Each step has additional checks.
 import { spawnSync } from "node:child_process";
-import { closeSync, existsSync, openSync, readFileSync, rmSync, statSync, writeFileSync, writeSync } from "node:fs";
+import { closeSync, existsSync, openSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync, writeSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
@@ -308,6 +308,22 @@ async function fullFollowerWithBacklog() {
   publishing = true;
 }
 
+/** A full node trims its log. That can free enough space to end the condition, and leadership then rightly moves to that
+ * node. This step therefore occupies the freed space while it checks the leadership, and returns it afterwards. */
+async function staysLeaderWithoutLogSpace() {
+  const ids = cluster.ids();
+  const sizes = ids.map((id) => statSync(fillerOf(id)).size);
+  let fullChecks = 0;
+  ids.forEach(fill);
+  await until(() => {
+    fullChecks = ids.every((id) => status(id)?.disk_full) ? fullChecks + 1 : 0;
+    return fullChecks >= 15;
+  }, "all disks stay full");
+  await staysLeader(serving(), 5000, "all full");
+  greedy.clear();
+  ids.forEach((id, i) => truncateSync(fillerOf(id), sizes[i]));
+}
+
 async function fullAll() {
   subscribing = false;
   await sleep(500);
@@ -319,7 +335,8 @@ async function fullAll() {
   for (const id of cluster.ids()) (arg.backlog ? fillOnce : fill)(id);
   const mark = refused;
   await until(() => refused > mark + 50, "publishers get 502");
-  await staysLeader(serving(), 5000, "all full");
+  if (arg.backlog) await staysLeaderWithoutLogSpace();
+  else await staysLeader(serving(), 5000, "all full");
   const had = confirmed.size;
   await restartAll();
   const later = refused;
