@@ -382,8 +382,8 @@ tick_scanning(struct dispatcher *e, uint64_t now_ms)
                          "leadership was lost while the command was reading messages "
                          "from the disk: run it again");
         } else if (retry_cb == command_run && command_is_abandoned(command)) {
-            /* A command that is retried with command_run() has had no effect yet, so it
-             * is safe to abandon it. */
+            /* This command is waiting to run again from the beginning. It has changed
+             * nothing so far, so it can safely be dropped. */
             command_fail(command, EXIT_FAILED, "the client has disconnected");
         } else if (replica_is_transferring(replica)) {
             list_push_back(&e->scanning, &command->link);

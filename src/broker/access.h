@@ -12,8 +12,9 @@ struct broker;
  * state stores an access key. If the permission rules cannot be parsed, the key gets no
  * permissions. */
 void access_fill_key(struct access_key *key, const struct record_access *fields);
-/* Returns a new set with all access keys of the state, without the previous secrets that have
- * expired at now_ms. The caller owns one reference. Works on any node. */
+/* Returns a new set with all access keys in the replicated state, without the previous
+ * secrets that have expired at now_ms. The caller owns one reference. Works on any
+ * node. */
 struct access_keys *access_keys_of(const struct state *s, uint64_t now_ms)
     __attribute__((returns_nonnull));
 

@@ -114,7 +114,7 @@ disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_b
            !exceeds_share(b, q, t->end.position - from + size_bytes);
 }
 
-/* The account's bytes in archives count only for a publish to a topic whose archive a
+/* The tenant's bytes in archives count only for a publish to a topic whose archive a
  * subscription still needs. In the other cases, trimming normally frees that space, and
  * counting it would block the publisher until the next trim. */
 bool
@@ -128,8 +128,8 @@ disk_space_allows_account(const struct broker *b,
         return true;
     if (q->topic == NULL)
         return !exceeds_share(b, q, all_bytes - a->bytes[ACCOUNT_ARCHIVE]);
-    /* The account's bytes in backlogs count for a topic too, because a topic message
-     * can be paged out as a dead letter of a subscription. */
+    /* The tenant's bytes in backlogs count for a topic too, because a topic message can
+     * be paged out as a dead letter of a subscription. */
     return topic_needed_from(q->topic) == TOPIC_NOT_NEEDED &&
            !exceeds_share(b, q, a->bytes[ACCOUNT_BACKLOG]);
 }

@@ -78,8 +78,9 @@ bool disk_space_has_shares(const struct broker *b, const struct queue *q);
 bool
 disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_bytes);
 
-/* Returns true if a tenant's account stays within its share after it has published size_bytes
- * more to q. */
+/* Returns true if a tenant stays within its share of the disk space after it has
+ * published size_bytes more to q. `a` holds the counts of the bytes that the tenant has
+ * stored. */
 bool disk_space_allows_account(const struct broker *b,
                                const struct queue *q,
                                const struct account *a,

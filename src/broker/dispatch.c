@@ -216,8 +216,9 @@ start_ack_timeout(struct broker *b, struct leader_queue *lq, struct message *m)
 void
 consumer_unrestrict(struct broker *b, struct consumer *consumer)
 {
-    /* If a message was held back for isolation (broker/isolation.h), its ack timeout
-     * starts only now, when it can be sent. */
+    /* A message that is suspected of crashing consumers may have been waiting, unsent,
+     * for this consumer to settle its other messages (broker/isolation.h). Such a
+     * message can be sent now, so its ack timeout starts now. */
     if (consumer->restriction == RESTRICTION_DRAINING && consumer->next_emit != NULL)
         start_ack_timeout(b, consumer->lq, consumer->next_emit);
     consumer->restriction = RESTRICTION_NONE;

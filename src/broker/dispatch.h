@@ -24,7 +24,8 @@ enum restriction {
      * It is not sent until the consumer has settled its other messages
      * (broker/isolation.h). */
     RESTRICTION_DRAINING,
-    RESTRICTION_SOLO,      /* The consumer's only message is a suspect. */
+    /* The consumer's only message is suspected of crashing consumers. */
+    RESTRICTION_SOLO,
     RESTRICTION_SUSPENDED, /* The consumer has stalled (broker/ack_timeout.h). */
 };
 
@@ -55,9 +56,9 @@ void consumer_restrict(struct broker *b,
 void consumer_unrestrict(struct broker *b, struct consumer *consumer);
 /* Ends a restriction whose time is over, and dispatches the consumer's queue. */
 void consumer_restriction_expired(struct broker *b, struct consumer *consumer);
-/* Returns the messages that are assigned but held back for isolation
- * (broker/isolation.h) to the ready queue, so that they are not sent. Call it when the
- * queue is paused. */
+/* Returns to the ready queue each unsent message that is suspected of crashing
+ * consumers and waits for its consumer to settle other messages (broker/isolation.h).
+ * Call it when the queue is paused, so that those messages are not sent. */
 void dispatch_pause(struct broker *b, struct leader_queue *lq);
 /* Restores the login order of WebSocket consumers unless the queue's dispatch is round-robin.
  * Call it after the queue's settings have changed. */

@@ -28,9 +28,10 @@ struct consumer;
 struct leader_queue;
 
 /* Returns true if the queue counts the deliveries that are lost with this consumer, and
- * uses the consumer to isolate suspects. That is the case if the queue has
- * max-deliveries or the consumer uses the WebSocket extended mode. Otherwise a lost
- * delivery never dead-letters a message, so isolation is unnecessary. */
+ * uses the consumer to isolate suspects (to deliver messages that may crash consumers
+ * one at a time). That is the case if the queue has max-deliveries or the consumer uses
+ * the WebSocket extended mode. Otherwise a lost delivery never dead-letters a message,
+ * so isolation is unnecessary. */
 bool isolation_applies_to(const struct consumer *consumer);
 
 /* Requeues an unacked message whose delivery is lost, or dead-letters it. is_alone is true if
@@ -43,25 +44,33 @@ uint64_t isolation_requeue_lost(struct broker *b,
 
 /* Returns the consumer that should receive m, a waiting message of which an earlier
  * delivery was lost. `first` is the consumer that would normally receive it. If m must
- * be isolated, the returned consumer is blocked from other assignments, and the caller
- * must assign m to it. */
+ * be delivered alone because it may crash consumers, the returned consumer is blocked
+ * from other assignments, and the caller must assign m to it. */
 struct consumer *
 isolation_select(struct broker *b, struct consumer *first, const struct message *m);
 
-/* Advances the isolation on a consumer after its unacked messages have changed. The consumer's
- * restriction must be RESTRICTION_DRAINING or RESTRICTION_SOLO. */
+/* Takes the next step in delivering a suspect (a message that may crash consumers)
+ * alone. If the consumer has settled all its other messages, allows the suspect to be
+ * sent. If the consumer no longer has the suspect, allows it to receive other messages
+ * again.
+ *
+ * Call it after the consumer's unacked messages have changed, and only while the
+ * consumer waits for a suspect (RESTRICTION_DRAINING) or processes one
+ * (RESTRICTION_SOLO). */
 void isolation_update(struct broker *b, struct consumer *consumer);
 
-/* Continues to isolate a suspect after its consumer has resumed its session or has
- * reattached after a failover. Does nothing unless the suspect is the consumer's only
- * unacked message. */
+/* Blocks further messages to a consumer whose only unacked message is a suspect (a
+ * message that may crash consumers). Does nothing for other consumers. Call it after
+ * the consumer has resumed its session or has reattached after a failover. */
 void isolation_restore(struct broker *b, struct consumer *consumer);
 
-/* If a suspect is assigned to the consumer but has not been sent, returns the suspect to its
- * place in the ready queue. The caller must call consumer_update(). */
+/* If a suspect (a message that may crash consumers) is assigned to the consumer but has
+ * not been sent, returns the suspect to its place in the ready queue. The caller must
+ * call consumer_update(). */
 void isolation_cancel(struct broker *b, struct consumer *consumer);
 
-/* Returns true if m has been lost often enough to be isolated. */
+/* Returns true if so many deliveries of m were lost that m may be crashing its
+ * consumers and should be delivered alone. */
 bool isolation_is_suspect(const struct message *m);
 
 #endif

@@ -185,9 +185,9 @@ windows_max_bytes(const struct broker *b)
 /* Selects the queue from which to evict a producer, or returns NULL if there is none.
  *
  * The candidate of each queue is its longest idle producer. The candidate whose tenant
- * has the most bytes in the account counter `counter` is selected. In a tie, the queue
- * whose producers use the most memory is selected. A candidate is skipped if it became
- * idle after idle_ms, or if its tenant has less than min_bytes. */
+ * uses the most bytes of the resource that `counter` names is selected. In a tie, the
+ * queue whose producers use the most memory is selected. A candidate is skipped if it
+ * became idle after idle_ms, or if its tenant has less than min_bytes. */
 static struct leader_queue *
 find_largest(const struct broker *b,
              enum account_counter counter,

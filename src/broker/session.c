@@ -301,8 +301,9 @@ return_all_detached(struct broker *b, const struct consumer *consumer)
     }
 }
 
-/* Requeues the messages that a revoked consumer may have received. They did not cause the end of
- * the session, so they neither fail nor become suspects. */
+/* Requeues the messages that a revoked consumer may have received. They did not cause
+ * the end of the session, so their deliveries do not count as failures, and they are
+ * not suspected of crashing the consumer. */
 static void
 return_all_revoked(struct broker *b, const struct session *x)
 {

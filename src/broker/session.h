@@ -58,8 +58,8 @@ void session_continue(struct broker *b,
 void session_reattach(struct broker *b, struct client *c, struct consumer *consumer);
 /* Implements broker_await_gateways() for one queue. */
 void sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting);
-/* Ends the client's session and requeues its unacked messages. None of them is dead-lettered or
- * becomes a suspect (broker/isolation.h). */
+/* Ends the client's session and requeues its unacked messages. None of them is
+ * dead-lettered or suspected of crashing the consumer (broker/isolation.h). */
 void session_logout(struct broker *b, struct client *c);
 /* Ends an AMQP link's session and requeues its unacked messages. This work is limited
  * to TICK_RELEASES_MAX per iteration, because a closing connection can end thousands of

@@ -182,9 +182,10 @@ capacity_handle(struct broker *b, struct client *c, struct request *r)
     session_set_capacity(b->state, x, r->capacity);
     struct record_session fields = {.session = x->number, .capacity = r->capacity};
     batch_add_session(b, c->lq, RECORD_SESSION_CAPACITY, &fields);
+    /* An unsent message that waits to be delivered alone (broker/isolation.h) returns
+     * to the ready queue if it exceeds the new capacity. */
     if (x->unacked_count > r->capacity)
-        isolation_cancel(b,
-                         c->consumer); /* A suspect that is held back no longer fits. */
+        isolation_cancel(b, c->consumer);
     if (c->consumer->stalls > 0)
         ack_timeout_end_stall(b, c->consumer);
     reply_ok(b, c, r, REPLY_STATUS, batch_open_number(b));

@@ -39,8 +39,10 @@ unsigned storage_quota_check_disk(const struct broker *b,
                                   const struct queue *q,
                                   uint64_t cost_bytes);
 
-/* Returns true if the tenant may add `amount` bytes to an account counter. All tenants together
- * have used_bytes of the resource, whose size is max_bytes. */
+/* Returns true if the tenant may use `amount` more bytes of a resource that all tenants
+ * share, such as the memory for deduplication ids. `counter` selects the resource.
+ * max_bytes is its capacity, and used_bytes is the current usage of all tenants
+ * together. */
 bool storage_quota_has_share(const struct broker *b,
                              const struct tenant *t,
                              enum account_counter counter,

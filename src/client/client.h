@@ -19,7 +19,8 @@
 
 struct wsclient;
 
-/* An access key's id and secret, or the credentials of one role of a queue. */
+/* The credentials for a login. They are either an access key's id and secret, or the
+ * username and password that a queue has for its publishers or for its subscribers. */
 struct client_login {
     char username[129];
     char password[129];

@@ -77,9 +77,9 @@ void
 unacked_set_add(struct unacked_set *h, const struct fields *frame, uint64_t now_ms);
 /* Returns the message with this id, or NULL. */
 struct unacked *unacked_set_find(const struct unacked_set *h, const char *id);
-/* Returns the newest message in a state. The state must have a message. */
+/* Returns the newest message whose delivery state is `state`. There must be one. */
 struct unacked *unacked_set_last(const struct unacked_set *h, enum unacked_state state);
-/* Returns the oldest message in a state, or NULL. */
+/* Returns the oldest message whose delivery state is `state`, or NULL. */
 struct unacked *unacked_set_first(const struct unacked_set *h,
                                   enum unacked_state state);
 

@@ -2,7 +2,7 @@
  * (base/mask.h).
  *
  * The groups are computed on demand from a bounded number of dead letters. A struct reasons
- * contains no pointers, so a scan can fill it in several steps while the state changes. */
+ * contains no pointers, so a scan can fill it in several steps while the queue changes. */
 #ifndef HF_DIAGNOSTICS_REASONS_H
 #define HF_DIAGNOSTICS_REASONS_H
 

@@ -21,8 +21,9 @@
 /* A token bucket holds the tokens of one second, so a longer pause would keep the tenant below its
  * quota. */
 #define PAUSE_MAX_MS       1000
-/* A rejection adds PAUSE_EACH_MS to the tenant's pause, and 1 ms for each PAUSE_BYTES_PER_MS of the
- * request. */
+/* Each rejected request lengthens the time for which the node stops reading from the
+ * tenant's connection. It adds a fixed time (PAUSE_EACH_MS) and a time in proportion to
+ * its size (its bytes divided by PAUSE_BYTES_PER_MS). */
 #define PAUSE_EACH_MS      2
 #define PAUSE_BYTES_PER_MS 4096
 #define WINDOW_MIN_BYTES   4096

@@ -280,8 +280,9 @@ measure_disk(struct node *n, uint64_t now_ms)
         forecast_add(&n->diagnostics.forecast, now_ms, disk.free_bytes, disk.log_bytes);
 }
 
-/* Samples the queues for the depth history, unless this node's state may be out of date.
- * A node that is isolated or catching up would record messages that are long gone. */
+/* Samples the queues for the depth history, unless this node's state may be out of
+ * date. A node that cannot reach the leader or is catching up would record messages
+ * that are long gone. */
 static void
 measure_depths(struct node *n, const struct replica_status *status)
 {

@@ -107,7 +107,8 @@ access_new(struct state *s, const struct record_access *fields, uint32_t number)
     return access;
 }
 
-/* Removes the key `old` from the state and inserts the key `now`. Either may be NULL. */
+/* Removes the key `old` from the replicated state and inserts the key `now`. Either may
+ * be NULL. */
 static void
 access_replace(struct state *s, struct stored_access *old, struct stored_access *now)
 {

@@ -34,7 +34,8 @@ void access_set(struct state *s, const struct record_access *fields);
 /* Adds an access key from a snapshot, with the number in `fields`. Its id and number must be unused. */
 void access_load(struct state *s, const struct record_access *fields);
 
-/* Wipes and frees an access key that is not in the state. `access` may be NULL. */
+/* Wipes and frees an access key that is not in the replicated state. `access` may be
+ * NULL. */
 void access_free(struct state *s, struct stored_access *access);
 
 /* Reverses access_set() or access_delete(), which replaced `old` with `now`. */

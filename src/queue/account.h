@@ -1,4 +1,5 @@
-/* Counts what each tenant has stored (decision 112).
+/* Counts what each tenant has stored (decision 112). An account is the set of byte
+ * counters of one tenant.
  *
  * Every message, deduplication id and producer carries the id of its publisher's account, and
  * keeps it wherever it is copied or moved. Every segment of a backlog or archive has a table
@@ -44,7 +45,8 @@ struct account {
     struct list_node in_all;
 };
 
-/* All accounts of a state. An account without any bytes is freed when it leaves the cache. */
+/* The accounts of all tenants. An account without any bytes is freed when it leaves the
+ * cache. */
 struct accounts {
     struct map by_id;
     struct list all;
@@ -103,8 +105,8 @@ account_add(struct accounts *all,
     a->bytes[counter] += bytes;
 }
 
-/* Returns the account with this id, or a static account without bytes if there is none. The
- * result is valid until the state changes. */
+/* Returns the account with this id, or a static account without bytes if there is none.
+ * The result is valid until the replicated state changes. */
 const struct account *account_find(const struct accounts *all, uint64_t id);
 
 /* Returns the account's part of state_stored_bytes(). */

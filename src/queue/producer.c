@@ -155,8 +155,9 @@ forget_through(struct producer *p, uint64_t seq)
 
 /* --- Memory accounting --- */
 
-/* Adds `bytes` to the counters of the state, the queue and the producer's account. The
- * arithmetic is unsigned, so a negated value subtracts. */
+/* Adds `bytes` to three counts of the memory that producers use: the total for all
+ * queues, the total for q, and the total for p's tenant. The arithmetic is unsigned, so
+ * a negated value subtracts. */
 static void
 add_cost(struct state *s,
          struct queue *q,

@@ -229,7 +229,8 @@ struct record_access {
     /* The key's permission rules as text, for access_rules_parse(). */
     struct slice rules;
     struct quotas quotas;
-    /* The key's number. Records do not contain it. The state assigns it to a new key. */
+    /* The key's number. Records do not contain it. It is assigned when the record that
+     * creates the key is applied. */
     uint32_t number;
 };
 

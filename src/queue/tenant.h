@@ -65,7 +65,8 @@ struct tenant *tenant_acquire(struct state *s, struct slice id)
 /* Returns the tenant with this id without adding a reference, or NULL. */
 struct tenant *tenant_find(const struct state *s, struct slice id);
 
-/* Adds a reference and returns t. The reference must be released before the state is freed. */
+/* Adds a reference and returns t. The reference must be released before the replicated
+ * state (struct state) is freed. */
 struct tenant *tenant_get(struct tenant *t);
 
 /* Releases a reference, and frees the tenant if that was the last one. t may be NULL. */
@@ -87,10 +88,10 @@ uint64_t tenant_usage(const struct tenant *t, enum quota_id id);
 
 /* --- Internal to src/queue --- */
 
-/* Initializes the state's tenants, and creates the anonymous tenant. */
+/* Initializes the tenants in s, and creates the anonymous tenant. */
 void tenants_init(struct state *s);
 
-/* Frees the state's tenants, after its queues and access keys have been freed. */
+/* Frees the tenants in s, after its queues and access keys have been freed. */
 void tenants_fini(struct state *s);
 
 /* Sets the tenant of a new queue. `owner` is a tenant id, or is empty if the queue has no owner. */

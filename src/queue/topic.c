@@ -113,8 +113,8 @@ topic_create(struct state *s, struct queue *q)
     q->topic->since_ms = q->topic->last_ms = q->created_ms;
 }
 
-/* Adds segments[from] to segments[to - 1] to their accounts if sign is 1, and subtracts them if
- * sign is UINT64_MAX. */
+/* Adds the bytes in segments[from] to segments[to - 1] to the storage usage of the
+ * tenants that published them if sign is 1. Subtracts them if sign is UINT64_MAX. */
 static void
 charge_segments(struct accounts *accounts,
                 const struct topic *t,

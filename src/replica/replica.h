@@ -189,10 +189,11 @@ struct replica_status {
 
 /* Returns the status of the replica, its log and its gateway. */
 void replica_get_status(const struct replica *r, struct replica_status *ret_status);
-/* Returns true if this node's copy of the access keys may be outdated by more than the
- * duration of a failover, so that it may contain revoked keys. That is the case from
- * the node's start until it has caught up with a leader, and whenever its gateway has
- * no usable leader (invariant W4 in gateway/gateway.h). */
+/* Returns true if this node is out of contact with the leader, so that it may have
+ * missed the revocation of an access key. That is the case from the node's start until
+ * it has caught up with a leader. It is also the case once the node has had no leader,
+ * or has lacked a change to queues or access keys, for LIMIT_FAILOVER_WAIT_MS. Returns
+ * false on the leader. */
 bool replica_is_isolated(const struct replica *r);
 /* Returns true if this node leads, or if its gateway can reach the leader. */
 bool replica_accepts_clients(const struct replica *r);

@@ -31,7 +31,8 @@ struct exchange {
     char text[128];
 };
 
-/* Sends the reply on the thread of the event loop, and frees the exchange. */
+/* Sends the HTTP response and frees `context`, which is the request's struct exchange.
+ * Runs on the thread of the event loop. */
 static void
 reply(evutil_socket_t fd, short events, void *context)
 {

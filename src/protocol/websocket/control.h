@@ -15,7 +15,8 @@ struct control_conn;
 
 /* Allocates the state of a control connection. Returns NULL if out of memory. */
 struct control_conn *control_conn_new(void) MUST_USE;
-/* Frees the state and wipes the access key's secret. c may be NULL. */
+/* Frees the control connection's state and wipes the access key's secret. c may be
+ * NULL. */
 void control_conn_free(struct control_conn *c);
 
 /* Handles the client's first message, which must be a login. */
