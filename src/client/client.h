@@ -20,7 +20,7 @@
 struct wsclient;
 
 /* The credentials for a login. They are either an access key's id and secret, or the
- * username and password that a queue has for its publishers or for its subscribers. */
+ * username and password that a queue has for its publishers, subscribers or admins. */
 struct client_login {
     char username[129];
     char password[129];
