@@ -12,6 +12,7 @@ WRAPPED(batch_begin);
 WRAPPED(broker_lead);
 WRAPPED(pager_read_ahead);
 WRAPPED(segment_store_new);
+WRAPPED(archive_evict);
 WRAPPED(storage_is_synced);
 
 bool
@@ -68,6 +69,24 @@ __wrap_segment_store_new(const struct store_files *files,
         k->rules = &evicting;
     }
     return k;
+}
+
+/* The real function evicts only the files of topics. It is called for a backlog store
+ * only under BROKEN_EVICT, which then evicts the first file. */
+uint64_t
+__wrap_archive_evict(struct segment_store *k, const struct stored_segment *failed)
+{
+    if (k->files.ctx.kind != STORE_BACKLOG)
+        return __real_archive_evict(k, failed);
+    for (struct tree_node *n = tree_first(&k->segments); n != NULL; n = tree_next(n)) {
+        struct stored_segment *s = segment_of(n);
+        uint64_t size_bytes = s->file_bytes;
+        if (size_bytes > 0 && s != failed) {
+            segment_truncate(k, s, 0);
+            return size_bytes;
+        }
+    }
+    return 0;
 }
 
 /* The wait before the installation of a received snapshot stays intact. */
