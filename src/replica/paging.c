@@ -41,8 +41,8 @@ lacks_segments(const struct storage *s)
  * the one in progress to catch up.
  *
  * A node keeps no such files if its disk is full. It also keeps none while a segment
- * file is missing, because its store would try to repair a segment that was already
- * removed. */
+ * file is missing or unverified, because its store would try to repair a segment that
+ * was already removed. */
 static uint64_t
 retain_after(const struct replica *r)
 {

@@ -1,5 +1,5 @@
-// Tests topics and subscriptions with every protocol. The tests share one topic and one subscription, because password
-// hashing is slow. Each test leaves the subscription empty.
+// Tests topics and subscriptions with every protocol. The tests share one topic and one subscription, and each
+// test leaves the subscription empty.
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
