@@ -21,7 +21,8 @@ CLEANFILES =
 # Each variable lists a directory's library followed by all of its dependencies, in link order. A library depends only
 # on libraries that come after it.
 BASE_LIBS = src/base/libbase.a $(YAJL_LIBS) $(OPENSSL_LIBS)
-QUEUE_LIBS = src/queue/libqueue.a $(BASE_LIBS)
+FILTER_LIBS = src/filter/libfilter.a src/encoding/libencoding.a $(BASE_LIBS)
+QUEUE_LIBS = src/queue/libqueue.a $(FILTER_LIBS)
 RPC_LIBS = src/rpc/librpc.a $(QUEUE_LIBS)
 BROKER_LIBS = src/broker/libbroker.a $(RPC_LIBS)
 WEBSOCKET_LIBS = src/protocol/websocket/libwebsocket.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a $(RPC_LIBS) $(ZLIB_LIBS)
@@ -43,13 +44,15 @@ SERVER_LIBS = src/server/libserver.a src/admin/commands/libadmin_commands.a src/
 	raft/offline/libraft_offline.a raft/disk/libraft_disk.a raft/librlog.a $(RAFT_LIBS) \
 	src/protocol/websocket/libwebsocket.a src/protocol/sqs/libsqs.a src/protocol/smq/libsmq.a \
 	src/protocol/amqp/libamqp.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a \
-	src/broker/libbroker.a src/rpc/librpc.a src/queue/libqueue.a src/base/libbase.a \
+	src/broker/libbroker.a src/rpc/librpc.a src/queue/libqueue.a src/filter/libfilter.a src/encoding/libencoding.a src/base/libbase.a \
 	$(LIBEVENT_LIBS) $(LIBUV_LIBS) $(OPENSSL_LIBS) $(YAJL_LIBS) $(ZLIB_LIBS) $(INIH_LIBS) $(EXPAT_LIBS)
 CTL_LIBS = src/ctl/libctl.a src/ctl/commands/libctl_commands.a src/ctl/transport/libctl_transport.a src/ctl/cli/libcli.a \
 	src/command/libcommand.a src/client/libclient.a src/protocol/http/libhttp.a src/protocol/libprotocol.a src/rpc/librpc.a $(BASE_LIBS)
 # A unit test links one of these lists, followed by $(UNIT_LIBS).
 
 include $(srcdir)/src/base/files.mk
+include $(srcdir)/src/encoding/files.mk
+include $(srcdir)/src/filter/files.mk
 include $(srcdir)/src/queue/files.mk
 include $(srcdir)/src/rpc/files.mk
 include $(srcdir)/src/command/files.mk

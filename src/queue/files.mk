@@ -24,7 +24,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/login.h \
 	src/queue/lookup.c \
 	src/queue/message.c \
-	src/queue/message_fields.c src/queue/message_fields.h \
+	src/queue/message_fields.c src/queue/message_fields.h src/queue/message_source.h \
 	src/queue/message_history.c src/queue/message_history.h \
 	src/queue/model.h \
 	src/queue/move.c src/queue/move.h \

@@ -9,26 +9,12 @@
 
 #include "base/limits.h"
 #include "base/uuid.h"
+#include "encoding/kinds.h"
 #include "queue/account.h"
 
 #include <stdbool.h>
 
 #define MESSAGE_PRIORITIES 16
-
-/* The encoding of a message body. */
-enum body_type {
-    BODY_TEXT = 1,   /* The contents of a JSON string, without the quotes. */
-    BODY_BINARY = 2, /* Binary data, encoded as base64. */
-    BODY_AMQP = 3,   /* All sections of an AMQP 1.0 message, as received. */
-};
-
-/* The encoding of a message's attributes. A BODY_AMQP message has its attributes inside
- * the body. */
-enum attributes_kind {
-    ATTRIBUTES_NONE,
-    ATTRIBUTES_JSON, /* A JSON object of strings, from the WebSocket protocol. */
-    ATTRIBUTES_SQS,
-};
 
 /* This struct has no padding, so that it can be compared with memcmp() and uses little
  * memory per message. */

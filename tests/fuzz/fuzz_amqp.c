@@ -5,8 +5,8 @@
  * frames, every message must be convertible for the other protocols, and every request
  * must get a reply. rig_fini() checks that nothing is leaked. */
 #include "base/text.h"
+#include "encoding/amqp_value.h"
 #include "protocol/amqp/message.h"
-#include "protocol/content/amqp_value.h"
 #include "protocol/content/content.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/protocol/amqp/rig.h"

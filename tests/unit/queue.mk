@@ -20,4 +20,4 @@ tests_unit_test_queue_SOURCES = \
 	tests/unit/queue/test_settings.c \
 	tests/unit/queue/test_bulk.c \
 	tests/unit/queue/test_message_history.c
-tests_unit_test_queue_LDADD = src/queue/libqueue.a src/base/libbase.a $(UNIT_LIBS) $(YAJL_LIBS)
+tests_unit_test_queue_LDADD = $(QUEUE_LIBS) $(UNIT_LIBS)

@@ -3,7 +3,7 @@
 #ifndef HF_PROTOCOL_AMQP_ENCODE_H
 #define HF_PROTOCOL_AMQP_ENCODE_H
 
-#include "protocol/content/amqp_value.h"
+#include "encoding/amqp_value.h"
 
 /* Appends count nulls. */
 void amqp_put_nulls(struct bytes *out, size_t count);

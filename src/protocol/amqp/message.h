@@ -7,9 +7,9 @@
 #ifndef HF_PROTOCOL_AMQP_MESSAGE_H
 #define HF_PROTOCOL_AMQP_MESSAGE_H
 
+#include "encoding/amqp_sections.h"
 #include "protocol/amqp/amqp.h"
 #include "protocol/amqp/error.h"
-#include "protocol/content/amqp_sections.h"
 
 #define AMQP_HEADER_BYTES 32 /* The maximum size that amqp_put_header() writes. */
 

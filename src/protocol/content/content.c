@@ -7,8 +7,8 @@
 #include "base/json_walk.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "protocol/content/amqp_sections.h"
-#include "protocol/content/sqs_block.h"
+#include "encoding/amqp_sections.h"
+#include "encoding/sqs_block.h"
 
 #include <inttypes.h>
 #include <math.h>

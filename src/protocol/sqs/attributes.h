@@ -3,8 +3,8 @@
 #ifndef HF_PROTOCOL_SQS_ATTRIBUTES_H
 #define HF_PROTOCOL_SQS_ATTRIBUTES_H
 
+#include "encoding/sqs_block.h"
 #include "protocol/content/content.h"
-#include "protocol/content/sqs_block.h"
 #include "protocol/http/hash.h"
 #include "protocol/sqs/input.h"
 

@@ -2,7 +2,7 @@
  * protocols (protocol/content). */
 #include "protocol/content/content.h"
 
-#include "protocol/content/amqp_value.h"
+#include "encoding/amqp_value.h"
 #include "tests/unit/protocol/amqp/client.h"
 #include "tests/unit/protocol/amqp/notation.h"
 

@@ -21,8 +21,8 @@
  *   u32       size of the data type, followed by the data type
  *   u8        1 for a text value, or 2 for a binary value
  *   u32       size of the value, followed by the value */
-#ifndef HF_PROTOCOL_CONTENT_SQS_BLOCK_H
-#define HF_PROTOCOL_CONTENT_SQS_BLOCK_H
+#ifndef HF_ENCODING_SQS_BLOCK_H
+#define HF_ENCODING_SQS_BLOCK_H
 
 #include "base/bytes.h"
 

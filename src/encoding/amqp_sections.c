@@ -1,7 +1,7 @@
 /* Parses the sections of an AMQP message. The header must come first. The other
  * sections may come in any order, because some clients write the footer before the
  * body. */
-#include "protocol/content/amqp_sections.h"
+#include "encoding/amqp_sections.h"
 
 #include <limits.h>
 

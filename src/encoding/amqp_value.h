@@ -4,8 +4,8 @@
  * inspecting its contents. The decoder therefore never recurses, however deeply a
  * client nests values. Slices are borrowed from the input. All functions may be called
  * on any thread. */
-#ifndef HF_PROTOCOL_CONTENT_AMQP_VALUE_H
-#define HF_PROTOCOL_CONTENT_AMQP_VALUE_H
+#ifndef HF_ENCODING_AMQP_VALUE_H
+#define HF_ENCODING_AMQP_VALUE_H
 
 #include "base/bytes.h"
 

@@ -1,6 +1,6 @@
 /* Encodes and decodes SQS blocks. Blocks also come from disk and from other nodes, so
  * the decoder checks every size. */
-#include "protocol/content/sqs_block.h"
+#include "encoding/sqs_block.h"
 
 #define MD5_BYTES 16
 

@@ -4,7 +4,7 @@
  *   4 to 9   0, 1, 2, 4, 8 or 16 bytes
  *   a, b     a size of 1 or 4 bytes, followed by that many bytes
  *   c to f   like a and b, but the data begins with a count of 1 or 4 bytes */
-#include "protocol/content/amqp_value.h"
+#include "encoding/amqp_value.h"
 
 /* The array `types` maps each constructor byte to its enum value plus one. An entry of
  * 0 means that the standard does not define the constructor. */

@@ -1,9 +1,9 @@
 /* Splits an AMQP message into its sections (AMQP 1.0, section 3.2). May be used on any
  * thread. */
-#ifndef HF_PROTOCOL_CONTENT_AMQP_SECTIONS_H
-#define HF_PROTOCOL_CONTENT_AMQP_SECTIONS_H
+#ifndef HF_ENCODING_AMQP_SECTIONS_H
+#define HF_ENCODING_AMQP_SECTIONS_H
 
-#include "protocol/content/amqp_value.h"
+#include "encoding/amqp_value.h"
 
 /* The sections that the server inspects, borrowed from the message. A missing section
  * is a null value. */
