@@ -30,6 +30,7 @@ HTTP_LIBS = src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/pr
 AMQP_LIBS = src/protocol/amqp/libamqp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a $(RPC_LIBS)
 SMQ_LIBS = src/protocol/smq/libsmq.a $(HTTP_LIBS)
 SQS_LIBS = src/protocol/sqs/libsqs.a $(HTTP_LIBS)
+SNS_LIBS = src/protocol/sns/libsns.a $(SQS_LIBS)
 RLOG_LIBS = raft/librlog.a $(RAFT_LIBS) $(BASE_LIBS)
 DISK_LIBS = raft/offline/libraft_offline.a raft/disk/libraft_disk.a $(RLOG_LIBS)
 CLUSTER_LIBS = cluster/libcluster.a $(RLOG_LIBS) $(LIBUV_LIBS)
@@ -42,7 +43,7 @@ SERVER_LIBS = src/server/libserver.a src/admin/commands/libadmin_commands.a src/
 	src/backup/libbackup.a src/metrics/libmetrics.a src/config/libconfig.a src/diagnostics/libdiagnostics.a src/auth/libauth.a \
 	src/net/libnet.a src/replica/libreplica.a src/gateway/libgateway.a src/store/disk/libstore_disk.a src/store/libstore.a cluster/libcluster.a \
 	raft/offline/libraft_offline.a raft/disk/libraft_disk.a raft/librlog.a $(RAFT_LIBS) \
-	src/protocol/websocket/libwebsocket.a src/protocol/sqs/libsqs.a src/protocol/smq/libsmq.a \
+	src/protocol/websocket/libwebsocket.a src/protocol/sns/libsns.a src/protocol/sqs/libsqs.a src/protocol/smq/libsmq.a \
 	src/protocol/amqp/libamqp.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a \
 	src/broker/libbroker.a src/rpc/librpc.a src/queue/libqueue.a src/filter/libfilter.a src/encoding/libencoding.a src/base/libbase.a \
 	$(LIBEVENT_LIBS) $(LIBUV_LIBS) $(OPENSSL_LIBS) $(YAJL_LIBS) $(ZLIB_LIBS) $(INIH_LIBS) $(EXPAT_LIBS)
@@ -63,6 +64,7 @@ include $(srcdir)/src/protocol/amqp/files.mk
 include $(srcdir)/src/protocol/http/files.mk
 include $(srcdir)/src/protocol/smq/files.mk
 include $(srcdir)/src/protocol/sqs/files.mk
+include $(srcdir)/src/protocol/sns/files.mk
 include $(srcdir)/src/protocol/websocket/files.mk
 include $(srcdir)/raft/files.mk
 include $(srcdir)/raft/disk/files.mk

@@ -81,8 +81,8 @@ configure_http(struct node *n,
 static void
 configure_sqs(struct node *n, struct listener *l)
 {
-    static const struct http_handler *const handlers[] = {&http_handler_smq,
-                                                          &http_handler_sqs};
+    static const struct http_handler *const handlers[] = {
+        &http_handler_smq, &http_handler_sns, &http_handler_sqs};
     const char *origin = n->config->sqs_cors_origin;
     configure_http(n, l, handlers, sizeof handlers / sizeof handlers[0]);
     l->options.http.cors_origin = origin[0] == '\0' ? NULL : origin;

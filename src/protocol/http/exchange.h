@@ -1,5 +1,5 @@
 /* Defines the interface between the HTTP server (server.c), which handles connections
- * and framing, and the HTTP handlers (src/protocol/sqs, src/protocol/smq and
+ * and framing, and the HTTP handlers (src/protocol/sqs, sns and smq, and
  * src/admin), which interpret requests. An exchange is one request and its response.
  *
  *   bytes ──► request ──build_request()──► immediate response, or API request
@@ -132,6 +132,7 @@ struct http_handler {
 };
 
 extern const struct http_handler http_handler_sqs;
+extern const struct http_handler http_handler_sns;
 extern const struct http_handler http_handler_smq;
 
 /* Appends the percent-decoded text to out. If is_form is true, a plus sign decodes to a

@@ -5,6 +5,7 @@ src_protocol_sqs_libsqs_a_SOURCES = \
 	src/protocol/sqs/batch.c \
 	src/protocol/sqs/canonical.c src/protocol/sqs/canonical.h \
 	src/protocol/sqs/fault.c src/protocol/sqs/fault.h \
+	src/protocol/sqs/form.c src/protocol/sqs/form.h \
 	src/protocol/sqs/handle.c src/protocol/sqs/handle.h \
 	src/protocol/sqs/input.c src/protocol/sqs/input.h \
 	src/protocol/sqs/input_form.c \

@@ -1,48 +1,19 @@
 /* Parses a query protocol request, whose form parameters have flat names such as
- * "SendMessageBatchRequestEntry.2.MessageBody". The query string is also parsed,
- * because some clients send all parameters there. */
+ * "SendMessageBatchRequestEntry.2.MessageBody". */
 #include "protocol/sqs/input.h"
 
 #include "base/json.h"
-#include "base/text.h"
+#include "protocol/sqs/form.h"
 #include "protocol/sqs/members.h"
 
 #include <string.h>
 
 #define ENTRY_NAME "BatchRequestEntry"
-#define ITEMS_MAX  2048
-#define NUMBER_MAX (UINT64_MAX / 16)
-
-/* Consumes the text up to and including the next dot, and returns it without the
- * dot. */
-static struct slice
-next_part(struct slice *name)
-{
-    const uint8_t *dot = name->size == 0 ? NULL : memchr(name->data, '.', name->size);
-    size_t size = dot == NULL ? name->size : (size_t)(dot - name->data);
-    struct slice part = slice_of(name->data, size);
-    *name = dot == NULL ? slice_of(slice_end(*name), 0)
-                        : slice_of(dot + 1, name->size - size - 1);
-    return part;
-}
 
 static bool
 is_text(struct slice s, const char *text)
 {
     return slice_equal(s, slice_from_text(text));
-}
-
-static bool
-read_index(struct slice text, uint64_t *ret_number)
-{
-    uint64_t number = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9' || number > NUMBER_MAX)
-            return false;
-        number = number * 10 + (uint64_t)(text.data[i] - '0');
-    }
-    *ret_number = number;
-    return text.size > 0;
 }
 
 static void
@@ -94,7 +65,7 @@ put_numbered(struct sqs_input *in,
              struct slice value)
 {
     uint64_t number;
-    if (!read_index(next_part(&rest), &number))
+    if (!form_read_index(form_next_part(&rest), &number))
         return;
     void *to = member_address(m, in, e);
     if (m->kind == MEMBER_NAMES)
@@ -109,16 +80,16 @@ static void
 put_item(struct sqs_input *in, struct slice name, struct slice value)
 {
     struct sqs_entry *e = &in->pool[SQS_ENTRIES];
-    struct slice header = next_part(&name);
+    struct slice header = form_next_part(&name);
     size_t size = sizeof(ENTRY_NAME) - 1;
     bool is_of_batch =
         header.size > size && memcmp(slice_end(header) - size, ENTRY_NAME, size) == 0;
     if (is_of_batch) {
         uint64_t number;
-        if (!read_index(next_part(&name), &number))
+        if (!form_read_index(form_next_part(&name), &number))
             return;
         e = input_entry(in, number);
-        header = next_part(&name);
+        header = form_next_part(&name);
     }
     const struct member *m = member_find(header, name.size > 0);
     if (m == NULL || e == NULL || (is_of_batch && !m->is_of_entry))
@@ -129,54 +100,26 @@ put_item(struct sqs_input *in, struct slice name, struct slice value)
         put_value(in, e, m, value);
 }
 
-/* Decodes *text, copying it only if it contains an escape. Returns false if it is
- * malformed or is not UTF-8. */
-static bool
-decode(struct sqs_input *in, struct slice *text)
-{
-    if (text->size == 0 || (memchr(text->data, '%', text->size) == NULL &&
-                            memchr(text->data, '+', text->size) == NULL))
-        return utf8_is_valid(*text);
-    size_t begin = in->buffer.size;
-    if (http_decode(*text, true, &in->buffer) != ST_OK)
-        return false;
-    *text = slice_of(in->buffer.data + begin, in->buffer.size - begin);
-    return utf8_is_valid(*text);
-}
-
-static struct sqs_error
-read_items(struct sqs_input *in, struct slice rest, struct slice *action)
-{
-    struct slice name, value;
-    for (int count = 0; http_next_item(&rest, &name, &value); count++) {
-        if (count == ITEMS_MAX)
-            return sqs_refuse(FAULT_PARAMETER, "There are too many parameters.");
-        if (!decode(in, &name) || !decode(in, &value))
-            return sqs_refuse(FAULT_PARAMETER,
-                              "A parameter is not valid URL-encoded UTF-8.");
-        if (is_text(name, "Action"))
-            *action = value;
-        else
-            put_item(in, name, value);
-    }
-    return sqs_no_error();
-}
-
 struct sqs_error
 input_read_form(struct sqs_input *in, const struct http_request *r)
 {
-    struct slice action = {NULL, 0};
+    struct slice action = {NULL, 0}, name, value;
     input_begin(in, r->query.size + r->body.size + r->path.size + 1);
-    struct sqs_error error = read_items(in, r->query, &action);
-    if (error.fault == FAULT_NONE)
-        error = read_items(in, r->body, &action);
-    if (error.fault == FAULT_NONE)
-        error = input_find_action(in, action);
+    struct form form = form_of(r, &in->buffer);
+    while (form_next(&form, &name, &value)) {
+        if (is_text(name, "Action"))
+            action = value;
+        else
+            put_item(in, name, value);
+    }
+    if (form.error != NULL)
+        return sqs_refuse(FAULT_PARAMETER, form.error);
+    struct sqs_error error = input_find_action(in, action);
     if (error.fault != FAULT_NONE)
         return error;
     if (in->queue.data == NULL && r->path.size > 1) {
         in->queue = r->path;
-        if (!decode(in, &in->queue))
+        if (!form_decode(&in->buffer, &in->queue))
             return sqs_refuse(FAULT_NO_QUEUE, NULL);
     }
     input_end(in);

@@ -14,7 +14,6 @@
 #include <string.h>
 
 #define ALGORITHM       "AWS4-HMAC-SHA256"
-#define SERVICE         "sqs"
 #define TERMINATOR      "aws4_request"
 #define SCOPE_PARTS     5 /* Access key id, date, region, service and terminator. */
 #define EXPIRES_MAX     604800
@@ -126,6 +125,7 @@ read_query(struct slice query, struct bytes *text, struct claim *claim)
 static struct sqs_error
 read_claim(struct signature_checker *c,
            const struct http_request *r,
+           const char *service,
            struct claim *claim)
 {
     struct slice header = http_header(r, "authorization");
@@ -147,7 +147,7 @@ read_claim(struct signature_checker *c,
     if (claim->signature.size != (size_t)2 * SHA256_BYTES ||
         claim->signed_headers.size == 0 || credential.size > 0 ||
         scope[1].size != SIGNATURE_DAY_BYTES || scope[2].size == 0 ||
-        scope[2].size > SIGNATURE_REGION_BYTES || !is_text(scope[3], SERVICE) ||
+        scope[2].size > SIGNATURE_REGION_BYTES || !is_text(scope[3], service) ||
         !is_text(scope[4], TERMINATOR))
         return sqs_refuse(FAULT_INCOMPLETE, NULL);
     return sqs_no_error();
@@ -240,6 +240,7 @@ find_slot(struct signature_checker *c,
         if (is_same(k->id, k->id_size, claim->scope[0]) &&
             is_same(k->secret, k->secret_size, secret) &&
             memcmp(k->day, claim->scope[1].data, SIGNATURE_DAY_BYTES) == 0 &&
+            is_same(k->service, sizeof k->service, claim->scope[3]) &&
             is_same(k->region, k->region_size, claim->scope[2]))
             return k;
     }
@@ -272,6 +273,7 @@ is_signed_with(struct signature_checker *c,
         copy_field(slot->secret, &slot->secret_size, secret);
         copy_field(slot->region, &slot->region_size, claim->scope[2]);
         memcpy(slot->day, claim->scope[1].data, SIGNATURE_DAY_BYTES);
+        memcpy(slot->service, claim->scope[3].data, SIGNATURE_SERVICE_BYTES);
     }
     OPENSSL_cleanse(key, sizeof(key));
     return is_valid;
@@ -300,10 +302,11 @@ put_text_to_sign(struct signature_checker *c, const struct claim *claim)
 static struct sqs_error
 check_claim(struct signature_checker *c,
             const struct http_exchange *x,
+            const char *service,
             struct claim *claim,
             struct signer *ret_signer)
 {
-    struct sqs_error error = read_claim(c, x->request, claim);
+    struct sqs_error error = read_claim(c, x->request, service, claim);
     if (error.fault == FAULT_NONE)
         error = check_date(claim, x->now_ms);
     if (error.fault != FAULT_NONE)
@@ -334,11 +337,45 @@ check_claim(struct signature_checker *c,
 struct sqs_error
 signature_check(struct signature_checker *c,
                 const struct http_exchange *x,
+                const char *service,
                 struct signer *ret_signer)
 {
     struct claim claim = {0};
-    struct sqs_error error = check_claim(c, x, &claim, ret_signer);
+    struct sqs_error error = check_claim(c, x, service, &claim, ret_signer);
     if (error.fault != FAULT_NONE && error.fault != FAULT_NO_TOKEN)
         http_auth_failed(x, AUTH_SQS, claim.scope[0], fault_info(error.fault)->code);
     return error;
+}
+
+static bool
+is_service_character(uint8_t c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-';
+}
+
+/* Returns the service name that precedes `ending` in a credential. */
+static struct slice
+service_before(struct slice text, const char *ending)
+{
+    const uint8_t *end =
+        text.size == 0 ? NULL : memmem(text.data, text.size, ending, strlen(ending));
+    if (end == NULL)
+        return slice_of(NULL, 0);
+    const uint8_t *begin = end;
+    while (begin > text.data && is_service_character(begin[-1]))
+        begin--;
+    return slice_of(begin, (size_t)(end - begin));
+}
+
+struct slice
+signature_service(const struct http_request *r)
+{
+    struct slice header = http_header(r, "authorization");
+    struct slice query = r->query, name, value;
+    if (slice_begins_with(header, ALGORITHM))
+        return service_before(header, "/" TERMINATOR);
+    while (http_next_item(&query, &name, &value))
+        if (is_text(name, "X-Amz-Credential"))
+            return service_before(value, "%2F" TERMINATOR);
+    return slice_of(NULL, 0);
 }

@@ -1,8 +1,8 @@
 /* Authenticates requests with AWS Signature Version 4, in either the Authorization
  * header or the query string.
  *
- * A client signs with a key that is derived from its secret, the date and a region of
- * its choice. Deriving the key costs four times as much as verifying a signature, so
+ * A client signs with a key that is derived from its secret, the date, a region of
+ * its choice and the name of the AWS service. Deriving the key costs four times as much as verifying a signature, so
  * derived keys are cached. The cache is bounded and stores a key only after a valid
  * signature. Each entry includes the secret, because secrets can be rotated. */
 #ifndef HF_PROTOCOL_SQS_SIGNATURE_H
@@ -12,10 +12,11 @@
 #include "protocol/http/hash.h"
 #include "protocol/sqs/fault.h"
 
-#define SIGNATURE_REGION_BYTES 32
-#define SIGNATURE_DAY_BYTES    8
-#define SIGNATURE_KEYS         256
-#define SIGNATURE_LEEWAY_MS    900000 /* The maximum clock skew of a client. */
+#define SIGNATURE_REGION_BYTES  32
+#define SIGNATURE_DAY_BYTES     8
+#define SIGNATURE_SERVICE_BYTES 3 /* The size of "sqs", "sns" and "sts". */
+#define SIGNATURE_KEYS          256
+#define SIGNATURE_LEEWAY_MS     900000 /* The maximum clock skew of a client. */
 
 struct derived_key {
     uint8_t id_size;
@@ -25,6 +26,7 @@ struct derived_key {
     char secret[ACCESS_SECRET_BYTES];
     char region[SIGNATURE_REGION_BYTES];
     char day[SIGNATURE_DAY_BYTES];
+    char service[SIGNATURE_SERVICE_BYTES];
     uint8_t key[SHA256_BYTES];
 };
 
@@ -53,11 +55,18 @@ void signature_checker_init(struct signature_checker *c, struct hasher *hasher);
 /* Wipes the key cache and frees the checker's memory. */
 void signature_checker_fini(struct signature_checker *c);
 
-/* Verifies the request's signature and sets *ret_signer on success. Otherwise returns
+/* Returns the name of the AWS service for which the request claims to be signed, without
+ * verifying the signature. The name is borrowed from the request, and consists of
+ * lower-case letters, digits and hyphens. It is empty if the request names no service. */
+struct slice signature_service(const struct http_request *r);
+
+/* Verifies that the request is signed for `service`, whose name has
+ * SIGNATURE_SERVICE_BYTES, and sets *ret_signer on success. Otherwise returns
  * FAULT_NO_TOKEN, FAULT_INCOMPLETE, FAULT_EXPIRED, FAULT_UNKNOWN_KEY or
  * FAULT_SIGNATURE. */
 struct sqs_error signature_check(struct signature_checker *c,
                                  const struct http_exchange *x,
+                                 const char *service,
                                  struct signer *ret_signer);
 
 #endif

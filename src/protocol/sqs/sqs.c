@@ -357,7 +357,7 @@ static struct sqs_request_result
 request_action(struct request_state *a, bool is_xml)
 {
     struct sqs_error error =
-        signature_check(&a->thread_context->signatures, a->x, &a->signer);
+        signature_check(&a->thread_context->signatures, a->x, "sqs", &a->signer);
     if (error.fault == FAULT_NONE)
         a->x->credential = a->signer.credential;
     if (error.fault == FAULT_NONE)

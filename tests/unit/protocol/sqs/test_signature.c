@@ -240,7 +240,8 @@ START_TEST(derived_keys_are_cached)
         request.headers[2] =
             (struct http_header){LITERAL("authorization"), slice_from_text(auth)};
         request.header_count = 3;
-        ck_assert_int_eq(signature_check(&checker, &x, &signer).fault, FAULT_NONE);
+        ck_assert_int_eq(signature_check(&checker, &x, "sqs", &signer).fault,
+                         FAULT_NONE);
         ck_assert_slice_eq(signer.region, slice_from_text(region));
         if (i == 999)
             ck_assert_uint_eq(checker.derived_count, 1);
