@@ -3,8 +3,12 @@
  *
  *   offset size
  *   0      8    sequence number
- *   8      1    size of the kind
- *   9      ...  the kind, then the subject
+ *   8      1    size of the kind, plus ENVELOPE_HAS_ORIGIN if the origin follows
+ *   9      ...  the origin if there is one, then the kind, then the subject
+ *
+ * The origin is what an SNS notification needs in addition: the 16-byte id that the publisher
+ * received, the u16 size of the topic's name, and that name. Each node adds the origin when
+ * it copies a message to a subscription with FORM_SNS, so a PUBLISH record never has one.
  *
  * This header contains only plain data, so src/rpc and the protocols may include it. */
 #ifndef HF_QUEUE_ENVELOPE_H
@@ -16,6 +20,12 @@
 
 #define ENVELOPE_HEADER_BYTES 9
 #define ENVELOPE_BYTES        (ENVELOPE_HEADER_BYTES + LIMIT_KIND_BYTES + LIMIT_PATH_BYTES)
+#define ENVELOPE_HAS_ORIGIN   0x80
+/* The size of an origin without the topic's name. */
+#define ENVELOPE_ORIGIN_BYTES (UUID_SIZE + 2)
+
+_Static_assert(LIMIT_KIND_BYTES < ENVELOPE_HAS_ORIGIN,
+               "the flag shares a byte with the size");
 
 /* The message labels that subscription filters match. Both may be empty. */
 struct labels {
@@ -30,6 +40,11 @@ struct envelope {
      * message. */
     uint64_t sequence;
     struct labels labels;
+    /* The topic's name without TOPIC_NAME_PREFIX, or empty if the envelope has no origin.
+     * A message with FORM_SNS always has an origin. */
+    struct slice topic;
+    struct uuid
+        publish_id; /* The id that the publisher received. Valid if `topic` is set. */
 };
 
 /* Returns true if the label has at most max_bytes of printable ASCII without space,
@@ -58,13 +73,18 @@ labels_are_valid(const struct labels *labels)
 static inline struct envelope
 envelope_read(struct slice bytes)
 {
-    if (bytes.size < ENVELOPE_HEADER_BYTES ||
-        bytes.data[8] > bytes.size - ENVELOPE_HEADER_BYTES)
+    if (bytes.size < ENVELOPE_HEADER_BYTES)
         return (struct envelope){.sequence = 0};
-    struct slice kind = slice_of(bytes.data + ENVELOPE_HEADER_BYTES, bytes.data[8]);
-    struct slice path =
-        slice_of(kind.data + kind.size, bytes.size - ENVELOPE_HEADER_BYTES - kind.size);
-    return (struct envelope){get_u64(bytes.data), {kind, path}};
+    struct reader r = reader_of(bytes);
+    struct envelope envelope = {.sequence = read_u64(&r)};
+    uint8_t kind_size = read_u8(&r);
+    if ((kind_size & ENVELOPE_HAS_ORIGIN) != 0) {
+        read_copy(&r, envelope.publish_id.b, UUID_SIZE);
+        envelope.topic = read_slice(&r, read_u16(&r));
+    }
+    envelope.labels.kind = read_slice(&r, kind_size & (ENVELOPE_HAS_ORIGIN - 1));
+    envelope.labels.subject = read_slice(&r, reader_left(&r));
+    return r.bad ? (struct envelope){.sequence = 0} : envelope;
 }
 
 /* Decodes the envelope at the end of `body`, which holds a message's body, key,

@@ -16,6 +16,16 @@
 
 #define MESSAGE_PRIORITIES 16
 
+/* The form in which a subscription delivers the messages of its topic (queue/subscription.h). */
+enum delivery_form {
+    /* The message as it was published, with its id, sequence number and labels. A message
+     * that does not come from a topic also has this form. */
+    FORM_NATIVE,
+    FORM_RAW, /* The body and attributes under a new id, as in SNS raw delivery. */
+    FORM_SNS, /* An SNS notification in JSON, under a new id. */
+    FORM_COUNT
+};
+
 /* This struct has no padding, so that it can be compared with memcmp() and uses little
  * memory per message. */
 struct message_fields {
@@ -23,7 +33,8 @@ struct message_fields {
     uint64_t account;     /* The publisher's account (queue/account.h). */
     uint32_t delay_secs;  /* The publish delay in seconds, counted from received_ms. */
     /* The milliseconds of the delay in addition to delay_secs, 0 to 999. */
-    uint32_t delay_rest_ms;
+    uint16_t delay_rest_ms;
+    uint16_t form;   /* An enum delivery_form. */
     uint32_t ttl_ms; /* The time to live from received_ms, or 0 for no limit. */
     uint32_t body_size;
     uint32_t body_crc; /* The CRC-32C of the body. */
@@ -58,7 +69,8 @@ message_fields_default(void)
     X(3, delay_rest_ms, 0, 999)                                                        \
     X(4, ttl_ms, 0, UINT32_MAX)                                                        \
     X(5, is_replayed, 0, 1)                                                            \
-    X(6, account, 0, ACCOUNT_ID_MAX)
+    X(6, account, 0, ACCOUNT_ID_MAX)                                                   \
+    X(7, form, 0, FORM_COUNT - 1)
 
 /* Returns the earliest time at which the message may be delivered. */
 static inline uint64_t

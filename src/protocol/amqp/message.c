@@ -86,7 +86,7 @@ read_annotations(const struct amqp_options *options,
         }
     }
     fields->delay_secs = (uint32_t)(delay_ms / 1000);
-    fields->delay_rest_ms = (uint32_t)(delay_ms % 1000);
+    fields->delay_rest_ms = (uint16_t)(delay_ms % 1000);
     return AMQP_NO_ERROR;
 }
 
