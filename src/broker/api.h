@@ -53,6 +53,17 @@ void api_move(struct broker *b, struct leader_queue *lq, struct api_request *req
 
 /* Creates, changes, describes, deletes or lists queues. */
 void api_queue(struct broker *b, struct api_request *request);
+/* Compares the settings and the metadata changes of a request to create a queue or topic with the
+ * existing one, q. Returns 0 if they match. Otherwise describes the difference in the request's
+ * reply fields and returns FAILURE_QUEUE_DIFFERS. */
+unsigned api_queue_compare(const struct queue *q, struct api_request *request) MUST_USE;
+/* Applies the request's settings and metadata changes to the queue or topic q, in one log entry.
+ * Returns 0 and stores the batch that the reply must wait for in *ret_batch, or returns an error
+ * code and changes nothing. */
+unsigned api_queue_change(struct broker *b,
+                          const struct queue *q,
+                          const struct api_request *request,
+                          uint64_t *ret_batch) MUST_USE;
 /* Expires the leases and messages that are due but whose timers have not fired yet.
  * Call it before a request reads messages. */
 void api_catch_up(struct broker *b, struct leader_queue *lq);

@@ -9,7 +9,9 @@
 #include "broker/backlog_expiry.h"
 #include "broker/delay.h"
 #include "broker/internal.h"
+#include "broker/metadata.h"
 #include "broker/operate.h"
+#include "broker/policy.h"
 
 #include <string.h>
 
@@ -95,64 +97,135 @@ is_in_range(const struct api_request *request)
     return true;
 }
 
+/* Returns true if the request would start to use a dead-letter queue whose RedriveAllowPolicy
+ * does not allow that. q is the source queue, or NULL if it does not exist yet. */
 static bool
-is_as_wanted(const struct queue *q, const struct api_request *request)
+is_target_denied(const struct broker *b,
+                 const struct queue *q,
+                 const struct api_request *request)
 {
+    if (!request->has_dead_letter_queue || request->target_size == 0)
+        return false;
+    const struct queue *target =
+        state_queue_by_name(b->state, slice_of(request->target, request->target_size));
+    if (q != NULL && q->settings[SETTING_DEAD_LETTER_QUEUE] == target->number)
+        return false;
+    return !policy_allows_source(
+        metadata_attribute(metadata_slice(target->metadata), METADATA_REDRIVE_ALLOW),
+        queue_name(request));
+}
+
+static struct slice
+changes_of(const struct api_request *request)
+{
+    return slice_of(request->changes.data, request->changes.size);
+}
+
+unsigned
+api_queue_compare(const struct queue *q, struct api_request *request)
+{
+    struct metadata_entry entry;
     for (unsigned i = 0; i < request->setting_count; i++) {
         const struct api_setting *wanted = &request->settings[i];
+        request->differing_setting = wanted->id;
         if (!wanted->is_default && q->settings[wanted->id] != wanted->value)
-            return false;
+            return FAILURE_QUEUE_DIFFERS;
     }
-    return true;
+    request->differing_setting = SETTING_COUNT;
+    if (!broker_metadata_differs(q, changes_of(request), &entry))
+        return 0;
+    struct bytes map = {0};
+    entry.value = slice_of(NULL, 0);
+    metadata_put(&map, &entry);
+    request->metadata = blob_copy(slice_of(map.data, map.size));
+    bytes_fini(&map);
+    return FAILURE_QUEUE_DIFFERS;
+}
+
+static unsigned
+create_new(struct broker *b, struct api_request *request, uint64_t *ret_batch)
+{
+    struct queue_spec spec = {.name = queue_name(request), .tier = TIER_STANDARD};
+    struct bytes map = {0};
+    memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
+    for (unsigned i = 0; i < request->setting_count; i++)
+        spec.settings[request->settings[i].id] = request->settings[i].value;
+    unsigned code = broker_metadata_prepare(b, NULL, changes_of(request), &map);
+    if (code == 0) {
+        batch_pin(b);
+        enum status st = broker_create_queue(b, &spec, ret_batch);
+        if (st == ST_OK)
+            (void)broker_metadata_store(b, state_queue_by_name(b->state, spec.name),
+                                        slice_of(map.data, map.size));
+        batch_unpin(b);
+        code = st == ST_RANGE    ? FAILURE_QUEUES
+               : st == ST_DENIED ? FAILURE_QUOTA_QUEUES
+                                 : code_of(st);
+    }
+    bytes_fini(&map);
+    request->is_new = code == 0;
+    return code;
 }
 
 static void
 create(struct broker *b, struct api_request *request)
 {
     const struct queue *q = state_queue_by_name(b->state, queue_name(request));
-    if (!add_target(b, request)) {
-        api_refuse(b, request, FAILURE_NO_TARGET);
-        return;
-    }
-    if (!is_in_range(request)) {
-        api_refuse(b, request, FAILURE_SETTING);
-        return;
-    }
-    if (q != NULL) {
-        unsigned code = is_as_wanted(q, request) ? 0 : FAILURE_QUEUE_DIFFERS;
-        finish(b, request, code, batch_required_for_read(b));
-        return;
-    }
-    struct queue_spec spec = {.name = queue_name(request), .tier = TIER_STANDARD};
     uint64_t batch = 0;
-    memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
-    for (unsigned i = 0; i < request->setting_count; i++)
-        spec.settings[request->settings[i].id] = request->settings[i].value;
-    enum status st = broker_create_queue(b, &spec, &batch);
-    request->is_new = st == ST_OK;
-    unsigned code = st == ST_RANGE    ? FAILURE_QUEUES
-                    : st == ST_DENIED ? FAILURE_QUOTA_QUEUES
-                                      : code_of(st);
+    unsigned code;
+    if (!add_target(b, request)) {
+        code = FAILURE_NO_TARGET;
+    } else if (!is_in_range(request)) {
+        code = FAILURE_SETTING;
+    } else if (q != NULL) {
+        code = api_queue_compare(q, request);
+        batch = batch_required_for_read(b);
+    } else if (is_target_denied(b, NULL, request)) {
+        code = FAILURE_REDRIVE_DENIED;
+    } else {
+        code = create_new(b, request, &batch);
+    }
     finish(b, request, code, batch);
 }
 
-static void
-set(struct broker *b, struct api_request *request)
+unsigned
+api_queue_change(struct broker *b,
+                 const struct queue *q,
+                 const struct api_request *request,
+                 uint64_t *ret_batch)
 {
     struct record_settings_set set = {.count = 0};
-    uint64_t batch = batch_required_for_read(b);
-    if (!add_target(b, request)) {
-        api_refuse(b, request, FAILURE_NO_TARGET);
-        return;
-    }
+    struct bytes map = {0};
     for (; set.count < request->setting_count; set.count++) {
         set.items[set.count].id = request->settings[set.count].id;
         set.items[set.count].value = request->settings[set.count].value;
     }
-    enum status st = set.count == 0
-                         ? ST_OK
-                         : broker_set_settings(b, queue_name(request), &set, &batch);
-    finish(b, request, code_of(st), batch);
+    unsigned code = broker_metadata_prepare(b, q, changes_of(request), &map);
+    bool changes_map = code == 0 && !slice_equal(slice_of(map.data, map.size),
+                                                 metadata_slice(q->metadata));
+    *ret_batch = batch_required_for_read(b);
+    if (changes_map)
+        batch_pin(b);
+    if (code == 0 && set.count > 0)
+        code =
+            code_of(broker_set_settings(b, slice_from_text(q->name), &set, ret_batch));
+    if (code == 0 && changes_map)
+        *ret_batch = broker_metadata_store(b, q, slice_of(map.data, map.size));
+    if (changes_map)
+        batch_unpin(b);
+    bytes_fini(&map);
+    return code;
+}
+
+static void
+set(struct broker *b, const struct queue *q, struct api_request *request)
+{
+    uint64_t batch = 0;
+    unsigned code = !add_target(b, request) ? FAILURE_NO_TARGET
+                    : is_target_denied(b, q, request)
+                        ? FAILURE_REDRIVE_DENIED
+                        : api_queue_change(b, q, request, &batch);
+    finish(b, request, code, batch);
 }
 
 static void
@@ -182,6 +255,8 @@ get(struct broker *b, const struct queue *q, struct api_request *request)
     info->in_flight = q->counts.in_flight;
     info->dead = q->counts.dead;
     request->info = info;
+    if (request->wants_metadata && q->metadata != NULL)
+        request->metadata = blob_get(q->metadata);
     api_reply(b, request, batch_required_for_read(b));
 }
 
@@ -258,7 +333,7 @@ api_queue(struct broker *b, struct api_request *request)
     else if (q == NULL)
         api_refuse(b, request, FAILURE_NO_QUEUE);
     else if (request->operation == API_QUEUE_SET)
-        set(b, request);
+        set(b, q, request);
     else if (request->operation == API_QUEUE_GET)
         get(b, q, request);
     else if (request->operation == API_QUEUE_DELETE)

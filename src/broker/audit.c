@@ -11,6 +11,7 @@
 #include "queue/bulk.h"
 #include "queue/events.h"
 #include "queue/message_history.h"
+#include "queue/metadata_fields.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
 #include "queue/topic.h"
@@ -224,6 +225,46 @@ audit_pause(struct broker *b, const struct queue *q, bool is_paused)
     finish(b, &d);
 }
 
+/* Lists the names of the entries of one kind that `map` has, and that `other` lacks. If
+ * compares_values is true, also lists the entries that have another value in `other`. */
+static void
+put_entry_names(struct draft *d,
+                const char *member,
+                enum metadata_kind kind,
+                struct slice map,
+                struct slice other,
+                bool compares_values)
+{
+    struct reader r = reader_of(map);
+    struct metadata_entry entry;
+    struct slice value;
+    unsigned count = 0;
+    while (metadata_next(&r, &entry)) {
+        if (entry.kind != kind ||
+            (metadata_find(other, kind, entry.name, &value) &&
+             (!compares_values || slice_equal(value, entry.value))))
+            continue;
+        if (count++ == 0)
+            json_array_begin(&d->w, member);
+        json_put_text(&d->w, NULL, entry.name);
+    }
+    if (count > 0)
+        json_array_end(&d->w);
+}
+
+static void
+audit_metadata(struct broker *b, const struct queue *q, struct slice map)
+{
+    struct slice old = metadata_slice(q->metadata);
+    struct draft d;
+    begin(b, &d, EVENT_METADATA, q);
+    put_entry_names(&d, "attributes", METADATA_ATTRIBUTE, map, old, true);
+    put_entry_names(&d, "removed_attributes", METADATA_ATTRIBUTE, old, map, false);
+    put_entry_names(&d, "tags", METADATA_TAG, map, old, true);
+    put_entry_names(&d, "removed_tags", METADATA_TAG, old, map, false);
+    finish(b, &d);
+}
+
 void
 audit_record(struct broker *b, const struct record *record)
 {
@@ -232,6 +273,8 @@ audit_record(struct broker *b, const struct record *record)
         audit_deletion(b, q);
     else if (record->type == RECORD_SETTINGS_SET)
         audit_settings(b, q, &record->settings);
+    else if (record->type == RECORD_METADATA_SET)
+        audit_metadata(b, q, record->metadata);
     else if (record->type == RECORD_QUEUE_PAUSE)
         audit_pause(b, q, record->is_paused != 0);
     else if (record->type == RECORD_LOGIN_SET)

@@ -44,6 +44,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/link.c src/broker/link.h \
 	src/broker/login.c src/broker/login.h \
 	src/broker/message_history.c src/broker/message_history.h \
+	src/broker/metadata.c src/broker/metadata.h \
 	src/broker/operate.c src/broker/operate.h \
 	src/broker/outbox.c src/broker/outbox.h \
 	src/broker/producer.c src/broker/producer.h \
@@ -53,6 +54,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/page_selection.c \
 	src/broker/pager.c src/broker/pager.h \
 	src/broker/paging.h \
+	src/broker/policy.c src/broker/policy.h \
 	src/broker/poller.c src/broker/poller.h \
 	src/broker/parked.c src/broker/parked.h \
 	src/broker/publish.c src/broker/publish.h \

@@ -131,6 +131,9 @@ memory_of(const struct rpc_msg *pending)
                                                           : sizeof(struct api_request));
     if (pending->kind != RPC_API_REQUEST)
         size_bytes += CONTAINER_OF(pending, const struct request, rpc)->expected_bytes;
+    else
+        size_bytes +=
+            2 * CONTAINER_OF(pending, const struct api_request, rpc)->changes.size;
     uint8_t parts = pending->kind == RPC_API_REQUEST ? API_ENTRIES : 1;
     for (uint8_t part = 0; part < parts && body_of(pending, part) != NULL; part++)
         size_bytes += body_of(pending, part)->size;

@@ -7,6 +7,7 @@
 #include "queue/dedup.h"
 #include "queue/digest.h"
 #include "queue/producer.h"
+#include "queue/tenant.h"
 #include "queue/topic.h"
 
 #include <string.h>
@@ -216,6 +217,8 @@ recount_queue(struct accounts *all, const struct queue *q)
 {
     recount_messages(all, &q->messages);
     recount_messages(all, &q->dead);
+    if (q->metadata != NULL)
+        account_add(all, q->tenant->account, ACCOUNT_METADATA, q->metadata->size);
     for (struct tree_node *n = tree_first(&q->dedup_order); n != NULL; n = tree_next(n))
         account_add(all, CONTAINER_OF(n, struct dedup, in_order)->account,
                     ACCOUNT_DEDUPS, DEDUP_COST_BYTES);

@@ -35,6 +35,7 @@ enum account_counter {
      * been paged in. */
     ACCOUNT_BACKLOG,
     ACCOUNT_ARCHIVE,
+    ACCOUNT_METADATA, /* The tags and stored attributes of the tenant's queues. */
     ACCOUNT_COUNTERS
 };
 
@@ -115,7 +116,7 @@ account_memory_bytes(const struct account *a)
 {
     return a->bytes[ACCOUNT_MESSAGES] + a->bytes[ACCOUNT_SHARED] +
            a->bytes[ACCOUNT_DEDUPS] + a->bytes[ACCOUNT_PRODUCERS] +
-           a->bytes[ACCOUNT_WINDOWS];
+           a->bytes[ACCOUNT_WINDOWS] + a->bytes[ACCOUNT_METADATA];
 }
 
 /* Returns everything that the account has in memory, in backlogs and in archives. */

@@ -14,6 +14,7 @@
 #include "queue/events.h"
 #include "queue/format_version.h"
 #include "queue/message_history.h"
+#include "queue/metadata.h"
 #include "queue/producer.h"
 #include "queue/shared.h"
 #include "queue/subscription.h"
@@ -218,6 +219,9 @@ apply_in_queue(struct state *s,
         break;
     case RECORD_LOGIN_SET:
         queue_set_login(s, q, &record->login);
+        break;
+    case RECORD_METADATA_SET:
+        metadata_set(s, q, record->metadata, now_ms);
         break;
     case RECORD_QUEUE_PAUSE:
         queue_set_paused(s, q, record->is_paused != 0);

@@ -77,6 +77,8 @@ mix_queue(uint64_t h, const struct queue *q)
             h = mix_login(digest_mix(h, q->previous_logins[i].until_ms),
                           &q->previous_logins[i].login);
     }
+    if (q->metadata != NULL)
+        h = digest_mix_bytes(h, blob_slice(q->metadata));
     h = digest_tasks(h, q);
     if (q->topic != NULL)
         h = digest_topic(h, q->topic);

@@ -92,7 +92,8 @@ enum events_list {
     X(EVENT_ARCHIVE_DOWNLOAD, "archive.download", EVENTS_AUDIT) \
     X(EVENT_INVITE, "cluster.invite", EVENTS_AUDIT) \
     X(EVENT_MEMBER_ADD, "cluster.add", EVENTS_AUDIT) \
-    X(EVENT_MEMBER_REMOVE, "cluster.remove", EVENTS_AUDIT)
+    X(EVENT_MEMBER_REMOVE, "cluster.remove", EVENTS_AUDIT) \
+    X(EVENT_METADATA, "metadata.set", EVENTS_AUDIT)
 
 enum event_action {
 #define X(constant, name, lists) constant,

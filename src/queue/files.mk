@@ -26,6 +26,8 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/message.c \
 	src/queue/message_fields.c src/queue/message_fields.h src/queue/message_source.h \
 	src/queue/message_history.c src/queue/message_history.h \
+	src/queue/metadata.c src/queue/metadata.h \
+	src/queue/metadata_fields.h \
 	src/queue/model.h \
 	src/queue/move.c src/queue/move.h \
 	src/queue/ops.h \

@@ -18,6 +18,7 @@
 #include "queue/dedup.h"
 #include "queue/keys.h"
 #include "queue/leased.h"
+#include "queue/metadata.h"
 #include "queue/producer.h"
 #include "queue/shared.h"
 #include "queue/stats_history.h"
@@ -531,6 +532,7 @@ queue_unpin(struct state *s, struct queue *q)
     producers_fini(q);
     backlog_fini(q);
     mem_free(q->tasks);
+    blob_put(metadata_swap(s, q, NULL));
     topic_free(s, q->topic);
     mem_free(q->subscription);
     map_fini(&q->by_id);

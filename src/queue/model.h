@@ -269,6 +269,8 @@ struct queue {
     /* True while an operator has paused delivery. This is independent of a subscription's
      * own pause, which stops it from receiving the messages of its topic. */
     bool is_paused;
+    /* The tags and stored attributes (queue/metadata_fields.h), or NULL if there are none. */
+    struct blob *metadata;
     struct login_secret logins[ROLE_COUNT];
     struct previous_login previous_logins[ROLE_COUNT];
     struct map by_session; /* Sessions by id. */

@@ -72,6 +72,7 @@ record_type_name(enum record_type type)
         [RECORD_PRODUCER_SET] = "producer-set",
         [RECORD_PRODUCER_DELETE] = "producer-delete",
         [RECORD_QUEUE_PAUSE] = "queue-pause",
+        [RECORD_METADATA_SET] = "metadata-set",
     };
     return type < RECORD_TYPE_COUNT && names[type] != NULL ? names[type] : "unknown";
 }
@@ -295,6 +296,9 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         break;
     case RECORD_QUEUE_PAUSE:
         bytes_put_u8(out, record->is_paused);
+        break;
+    case RECORD_METADATA_SET:
+        bytes_put_slice(out, record->metadata);
         break;
     case RECORD_SETTINGS_SET:
         put_settings(out, &record->settings);
@@ -722,6 +726,9 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         return get_create(r, &record->create);
     case RECORD_LOGIN_SET:
         get_login(r, &record->login);
+        return ST_OK;
+    case RECORD_METADATA_SET:
+        record->metadata = read_slice(r, reader_left(r));
         return ST_OK;
     case RECORD_QUEUE_PAUSE:
         record->is_paused = read_u8(r);

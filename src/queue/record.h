@@ -62,6 +62,7 @@ struct record {
         struct record_page_out page_out;
         struct record_page_in page_in;
         struct slice segments; /* For SEGMENT_DROP, the segment ids of 8 bytes each. */
+        struct slice metadata; /* For METADATA_SET, the encoded map. */
         struct record_stats_row stats;
         struct record_usage_row usage;
         struct {

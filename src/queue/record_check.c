@@ -8,6 +8,7 @@
 #include "queue/envelope.h"
 #include "queue/events.h"
 #include "queue/message_history.h"
+#include "queue/metadata.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
 #include "queue/topic.h"
@@ -253,6 +254,8 @@ fields_are_valid(const struct record *record)
         return record->queue != UINT32_MAX && create_is_valid(&record->create);
     case RECORD_LOGIN_SET:
         return login_is_valid(&record->login);
+    case RECORD_METADATA_SET:
+        return metadata_is_valid(record->metadata);
     case RECORD_QUEUE_PAUSE:
         return record->is_paused <= 1;
     case RECORD_SETTINGS_SET:

@@ -81,6 +81,7 @@ enum record_type {
     RECORD_PRODUCER_SET = 56, /* Creates or updates a producer (queue/producer.h). */
     RECORD_PRODUCER_DELETE = 57,
     RECORD_QUEUE_PAUSE = 59, /* Pauses or resumes the delivery of a queue's messages. */
+    RECORD_METADATA_SET = 64, /* Replaces a queue's tags and stored attributes. */
     RECORD_TYPE_COUNT
 };
 

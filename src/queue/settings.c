@@ -180,6 +180,10 @@ static const struct setting_info table[SETTING_COUNT] = {
         DISPATCH_FIRST_AVAILABLE, DISPATCH_ROUND_ROBIN, DISPATCH_FIRST_AVAILABLE, DISPATCH_FIRST_AVAILABLE,
         "How consumers are selected. first-available fills the longest-connected "
         "consumer first, and round-robin lets the consumers take turns."},
+    [SETTING_DEDUP_SCOPE] = {"dedup-scope", false, GUARD_MANAGE,
+        DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_KEY, DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_QUEUE,
+        "Whether a message is a duplicate of any message with the same deduplication "
+        "id (queue), or only of one that also has the same message key (key)."},
 };
 /* clang-format on */
 
@@ -230,6 +234,7 @@ static const char *const words[SETTING_COUNT][WORDS_MAX] = {
     [SETTING_CONTENT_DEDUP] = {"no", "yes"},
     [SETTING_KEY_MODE] = {"none", "ordered", "limit", "fair"},
     [SETTING_DISPATCH] = {"first-available", "round-robin"},
+    [SETTING_DEDUP_SCOPE] = {"queue", "key"},
 };
 
 struct slice

@@ -79,7 +79,8 @@ enum setting_id {
     /* How long a message may be in flight to a WebSocket or AMQP consumer. 0 means no
      * limit. */
     SETTING_ACK_TIMEOUT_SECS,
-    SETTING_DISPATCH, /* An enum dispatch_mode. */
+    SETTING_DISPATCH,    /* An enum dispatch_mode. */
+    SETTING_DEDUP_SCOPE, /* An enum dedup_scope. */
     SETTING_COUNT
 };
 
@@ -89,6 +90,12 @@ enum dispatch_mode {
      * specifies. */
     DISPATCH_FIRST_AVAILABLE,
     DISPATCH_ROUND_ROBIN, /* The consumers that have spare capacity take turns. */
+};
+
+/* The messages among which a deduplication id must be unique. */
+enum dedup_scope {
+    DEDUP_SCOPE_QUEUE,
+    DEDUP_SCOPE_KEY, /* The messages with the same message key. */
 };
 
 /* The action for a message that is rejected or reaches max-deliveries. */

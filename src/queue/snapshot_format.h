@@ -55,6 +55,7 @@ enum snapshot_frame {
     /* Contains the number that the next access key to be created will get. This frame
      * precedes the access keys, and is omitted if no access key has ever existed. */
     SNAPSHOT_NEXT_KEY = 22,
+    SNAPSHOT_METADATA = 26, /* The tags and stored attributes of the preceding queue. */
 };
 
 struct snapshot_counts {

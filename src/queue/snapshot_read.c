@@ -22,6 +22,7 @@
 #include "queue/index.h"
 #include "queue/leased.h"
 #include "queue/message_history.h"
+#include "queue/metadata.h"
 #include "queue/producer.h"
 #include "queue/record_check.h"
 #include "queue/shared.h"
@@ -488,6 +489,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return snapshot_event_get(l->state, &r);
     case SNAPSHOT_NOTIFIED:
         return snapshot_notified_get(l->queue, &r);
+    case SNAPSHOT_METADATA:
+        return snapshot_metadata_get(l->state, l->queue, &r);
     case SNAPSHOT_NEXT_KEY:
         return load_next_key(l->state, &r);
     case SNAPSHOT_ACCESS:

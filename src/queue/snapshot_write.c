@@ -247,6 +247,8 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
         subscription_encode(b, &q->subscription->fields);
         write_frame(snapshot, SNAPSHOT_SUBSCRIPTION, slice_of(NULL, 0));
     }
+    if (q->metadata != NULL)
+        write_frame(snapshot, SNAPSHOT_METADATA, blob_slice(q->metadata));
     write_previous_logins(snapshot, q);
     if (snapshot_notified_put(b, &q->notified))
         write_frame(snapshot, SNAPSHOT_NOTIFIED, slice_of(NULL, 0));

@@ -105,8 +105,10 @@ struct state {
     uint64_t dedups;          /* The number of deduplication ids in all queues. */
     uint64_t producers;       /* The number of producers in all queues. */
     uint64_t producers_bytes; /* The memory accounted to those producers. */
-    uint32_t format_version;  /* See queue/format_version.h. */
-    uint32_t next_queue;      /* The number for the next new queue. */
+    /* The size of the metadata of all queues. A deleted queue counts until it is freed. */
+    uint64_t metadata_bytes;
+    uint32_t format_version; /* See queue/format_version.h. */
+    uint32_t next_queue;     /* The number for the next new queue. */
     /* A counter that shows when the network threads' cache of queues is outdated. It
      * increases when queues, settings or credentials change, including by a rollback.
      * Not replicated. */

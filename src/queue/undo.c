@@ -12,6 +12,7 @@
 #include "queue/backlog_internal.h"
 #include "queue/events.h"
 #include "queue/index.h"
+#include "queue/metadata.h"
 #include "queue/snapshot_write.h"
 #include "queue/stats_history.h"
 #include "queue/topic.h"
@@ -218,6 +219,9 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_SUBSCRIPTION:
         mem_free(undo->subscription.old);
         break;
+    case UNDO_METADATA:
+        blob_put(undo->metadata.old);
+        break;
     case UNDO_TRIM:
         stats_history_free(undo->history.cut);
         break;
@@ -332,6 +336,10 @@ undo_one(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_PAUSE:
         undo->pause.queue->is_paused = undo->pause.was_paused;
+        break;
+    case UNDO_METADATA:
+        blob_put(metadata_swap(s, undo->metadata.queue, undo->metadata.old));
+        undo->metadata.queue->changed_ms = undo->metadata.old_changed_ms;
         break;
     case UNDO_ROW:
         stats_history_remove_last(undo->history.history);

@@ -28,6 +28,7 @@ enum undo_kind {
     UNDO_LOGIN,
     UNDO_SETTING,
     UNDO_PAUSE,
+    UNDO_METADATA,
     UNDO_ROW,  /* A stats history row was added. */
     UNDO_TRIM, /* Stats history rows were trimmed. */
     UNDO_EPOCH,
@@ -94,6 +95,12 @@ struct undo_record {
             struct queue *queue;
             bool was_paused;
         } pause;
+        struct {
+            struct queue *queue;
+            struct blob
+                *old; /* The previous map, which the undo record owns, or NULL. */
+            uint64_t old_changed_ms;
+        } metadata;
         struct {
             struct stats_history *history;
             /* The rows that were trimmed, for UNDO_TRIM. The undo record owns them. */

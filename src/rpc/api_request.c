@@ -118,6 +118,8 @@ api_request_copy(const struct api_request *from)
         from->results == NULL
             ? mem_copy(from, sizeof *from)
             : point_to_lists(mem_copy(from, sizeof(struct api_with_lists)));
+    api_request->changes = (struct bytes){0};
+    bytes_put(&api_request->changes, from->changes.data, from->changes.size);
     if (from->viewer != NULL)
         api_request->viewer = mem_copy(from->viewer, sizeof *from->viewer);
     if (from->send != NULL)
@@ -137,6 +139,8 @@ api_request_clear_reply(struct api_request *api_request)
     mem_free(api_request->info);
     mem_free(api_request->tasks);
     bytes_fini(&api_request->names);
+    blob_put(api_request->metadata);
+    api_request->metadata = NULL;
     api_request->messages = NULL;
     api_request->info = NULL;
     api_request->tasks = NULL;
@@ -149,6 +153,7 @@ api_request_fini(struct api_request *api_request)
     for (unsigned i = 0; api_request->send != NULL && i < api_request->entries; i++)
         blob_put(api_request->send[i].publish.body);
     mem_free(api_request->send);
+    bytes_fini(&api_request->changes);
     mem_free_secret(api_request->viewer);
     api_request_clear_reply(api_request);
 }

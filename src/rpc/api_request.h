@@ -14,6 +14,7 @@
 #ifndef HF_RPC_API_REQUEST_H
 #define HF_RPC_API_REQUEST_H
 
+#include "queue/metadata_fields.h"
 #include "rpc/access.h"
 #include "rpc/rpc.h"
 
@@ -183,6 +184,10 @@ struct api_request {
     /* For CREATE and SET: */
     struct api_setting *settings; /* Has capacity for SETTING_COUNT elements. */
     uint8_t setting_count;
+    /* The changes to the tags and stored attributes. Append them with
+     * metadata_put_change(). Owned. */
+    struct bytes changes;
+    bool wants_metadata; /* For GET. If set, the reply includes `metadata`. */
     bool has_dead_letter_queue;
     /* `target` names the dead-letter queue to set (empty to clear it), or the
      * destination queue for MOVE_START. */
@@ -212,6 +217,13 @@ struct api_request {
     struct api_message *messages;
     uint32_t message_count;
     struct api_queue *info; /* For GET. Owned. */
+    /* For GET, an owned reference to the encoded tags and stored attributes. It is NULL if
+     * there are none, so read it with metadata_slice(). */
+    struct blob *metadata;
+    /* If CREATE fails with FAILURE_QUEUE_DIFFERS, the first setting that differs. If the
+     * metadata differs instead, this is SETTING_COUNT, and `metadata` is a map with the first
+     * entry that differs. */
+    enum setting_id differing_setting;
     /* For LIST and SOURCES, the names, each preceded by its u8 size. has_more is true
      * if further names match. */
     struct bytes names;

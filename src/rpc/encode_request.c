@@ -249,6 +249,8 @@ code_about_queues(struct codec *c, struct api_request *api_request)
         CODE(c, api_request->settings[i].is_default);
         CODE(c, api_request->settings[i].value);
     }
+    code_buffer(c, &api_request->changes);
+    CODE(c, api_request->wants_metadata);
     CODE_TEXT(c, api_request->target, api_request->target_size);
     CODE_TEXT(c, api_request->prefix, api_request->prefix_size);
     CODE_TEXT(c, api_request->after, api_request->after_size);

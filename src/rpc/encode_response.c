@@ -293,6 +293,8 @@ code_api_reply(struct codec *c, struct api_request *api_request)
     CODE(c, api_request->is_new);
     CODE(c, api_request->has_more);
     code_buffer(c, &api_request->names);
+    code_blob(c, &api_request->metadata);
+    CODE_UP_TO(c, api_request->differing_setting, SETTING_COUNT);
     if (CODE_ARRAY(c, api_request->info, 1))
         code_queue(c, api_request->info);
     CODE(c, api_request->task_count);

@@ -242,6 +242,18 @@ enum failure_kind {
       "The command is not possible in the current state.")                             \
     X(FAILURE_NEEDS_TASK, 663, REQUEST,                                                \
       "Use the command dlq redrive for the dead letters of a subscription.")           \
+    /* Tags and stored attributes */                                                   \
+    X(FAILURE_TAG, 664, REQUEST,                                                       \
+      "A tag's name must have 1 to 128 characters, and its value at most 256.")        \
+    X(FAILURE_TAGS, 665, CONFLICT, "A queue or topic can have at most 50 tags.")       \
+    X(FAILURE_METADATA_SIZE, 666, CONFLICT,                                            \
+      "The tags and policies of a queue or topic can have at most 96 KiB in total.")   \
+    X(FAILURE_STATEMENT_EXISTS, 667, CONFLICT,                                         \
+      "The policy already has a statement with this label.")                           \
+    X(FAILURE_NO_STATEMENT, 668, ABSENT,                                               \
+      "The policy has no statement with this label.")                                  \
+    X(FAILURE_REDRIVE_DENIED, 669, CONFLICT,                                           \
+      "The RedriveAllowPolicy of the dead-letter queue does not allow this queue.")    \
     /* Quotas, in the order of enum quota_id (queue/quota_fields.h) */                 \
     X(FAILURE_QUOTA_CONNECTIONS, 670, FULL,                                            \
       QUOTA_TEXT("max-connections", "Close unused connections"))                       \

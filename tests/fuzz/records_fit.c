@@ -421,6 +421,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_LOGIN_SET:
     case RECORD_SETTINGS_SET:
     case RECORD_HISTORY_TRIM:
+    case RECORD_METADATA_SET:
     case RECORD_QUEUE_PAUSE:
     case RECORD_TYPE_COUNT:
         break;

@@ -1,0 +1,182 @@
+/* Applies lists of changes to the metadata of queues and topics, and logs the results. */
+#include "broker/metadata.h"
+
+#include "base/text.h"
+#include "broker/internal.h"
+#include "broker/operate.h"
+#include "broker/policy.h"
+#include "broker/storage_quota.h"
+
+static struct slice
+contents(const struct bytes *buffer)
+{
+    return slice_of(buffer->data, buffer->size);
+}
+
+/* Replaces or inserts an entry. If is_removal is true, removes the entry with that name instead.
+ * The entry may borrow from the map. */
+static void
+edit(struct bytes *map, const struct metadata_entry *entry, bool is_removal)
+{
+    struct reader r = reader_of(contents(map));
+    struct bytes result = {0};
+    struct metadata_entry old;
+    bool is_pending = !is_removal;
+    while (metadata_next(&r, &old)) {
+        int order = metadata_compare(entry, &old);
+        if (is_pending && order <= 0) {
+            metadata_put(&result, entry);
+            is_pending = false;
+        }
+        if (order != 0)
+            metadata_put(&result, &old);
+    }
+    if (is_pending)
+        metadata_put(&result, entry);
+    bytes_fini(map);
+    *map = result;
+}
+
+static unsigned
+edit_policy(struct bytes *map, struct slice sid, struct slice statement)
+{
+    struct bytes policy = {0};
+    unsigned code = policy_edit(metadata_attribute(contents(map), METADATA_POLICY), sid,
+                                statement, &policy);
+    struct metadata_entry entry = {METADATA_ATTRIBUTE, slice_from_text(METADATA_POLICY),
+                                   contents(&policy)};
+    if (code == 0)
+        edit(map, &entry, policy.size == 0);
+    bytes_fini(&policy);
+    return code;
+}
+
+/* Returns the number of characters in valid UTF-8 text. */
+static size_t
+length_of(struct slice text)
+{
+    size_t length = 0;
+    for (size_t i = 0; i < text.size; i++)
+        length += (text.data[i] & 0xc0) != 0x80;
+    return length;
+}
+
+static unsigned
+apply_change(struct bytes *map,
+             enum metadata_change change,
+             const struct metadata_entry *entry)
+{
+    struct slice value;
+    if (!utf8_is_valid(entry->name) || !utf8_is_valid(entry->value))
+        return FAILURE_ARGUMENT;
+    if (entry->kind == METADATA_TAG &&
+        (length_of(entry->name) > METADATA_TAG_NAME_LENGTH ||
+         length_of(entry->value) > METADATA_TAG_VALUE_LENGTH))
+        return FAILURE_TAG;
+    if (change == METADATA_ADD_STATEMENT)
+        return edit_policy(map, entry->name, entry->value);
+    if (change == METADATA_REMOVE_STATEMENT)
+        return edit_policy(map, entry->name, slice_of(NULL, 0));
+    if (change != METADATA_DEFAULT ||
+        !metadata_find(contents(map), entry->kind, entry->name, &value))
+        edit(map, entry, change == METADATA_REMOVE);
+    return 0;
+}
+
+static unsigned
+count_tags(struct slice map)
+{
+    struct reader r = reader_of(map);
+    struct metadata_entry entry;
+    unsigned count = 0;
+    while (metadata_next(&r, &entry))
+        count += entry.kind == METADATA_TAG;
+    return count;
+}
+
+/* Checks that the owner of q, or the creator of a new queue, may store more_bytes more. */
+static unsigned
+admit(const struct broker *b, const struct queue *q, uint64_t more_bytes)
+{
+    struct tenant *owner = q != NULL ? q->tenant : operate_creator(b);
+    if (b->is_full)
+        return FAILURE_NO_DISK_SPACE;
+    if (owner != NULL)
+        return storage_quota_check(b, owner, more_bytes, false);
+    return broker_stored_bytes(b) + more_bytes > b->messages_max ? FAILURE_NO_MEMORY
+                                                                 : 0;
+}
+
+unsigned
+broker_metadata_prepare(const struct broker *b,
+                        const struct queue *q,
+                        struct slice changes,
+                        struct bytes *ret_map)
+{
+    struct slice old = metadata_slice(q == NULL ? NULL : q->metadata);
+    struct reader r = reader_of(changes);
+    struct metadata_entry entry;
+    enum metadata_change change;
+    bytes_put_slice(ret_map, old);
+    for (unsigned count = 0; metadata_next_change(&r, &change, &entry); count++) {
+        unsigned code = count < METADATA_CHANGES ? apply_change(ret_map, change, &entry)
+                                                 : FAILURE_TAGS;
+        if (code != 0)
+            return code;
+        if (ret_map->size > METADATA_BYTES)
+            return FAILURE_METADATA_SIZE;
+    }
+    if (!reader_done(&r))
+        return FAILURE_ARGUMENT;
+    if (count_tags(contents(ret_map)) > METADATA_TAGS)
+        return FAILURE_TAGS;
+    return ret_map->size > old.size ? admit(b, q, ret_map->size - old.size) : 0;
+}
+
+uint64_t
+broker_metadata_store(struct broker *b, const struct queue *q, struct slice map)
+{
+    if (slice_equal(map, metadata_slice(q->metadata)))
+        return batch_required_for_read(b);
+    struct record record = {
+        .type = RECORD_METADATA_SET, .queue = q->number, .metadata = map};
+    /* The batch's timestamp becomes the queue's changed_ms, so it must be current. */
+    batch_begin_now(b, true);
+    return operate_apply(b, &record);
+}
+
+static bool
+names_tag(struct slice changes, struct slice name)
+{
+    struct reader r = reader_of(changes);
+    struct metadata_entry entry;
+    enum metadata_change change;
+    while (metadata_next_change(&r, &change, &entry))
+        if (entry.kind == METADATA_TAG && slice_equal(entry.name, name))
+            return true;
+    return false;
+}
+
+bool
+broker_metadata_differs(const struct queue *q,
+                        struct slice changes,
+                        struct metadata_entry *ret_entry)
+{
+    struct slice map = metadata_slice(q->metadata);
+    struct reader r = reader_of(changes);
+    enum metadata_change change;
+    bool has_tags = false;
+    while (metadata_next_change(&r, &change, ret_entry)) {
+        struct slice value;
+        bool exists = metadata_find(map, ret_entry->kind, ret_entry->name, &value);
+        if (change == METADATA_SET ? !exists || !slice_equal(value, ret_entry->value)
+                                   : change == METADATA_REMOVE && exists)
+            return true;
+        has_tags |= ret_entry->kind == METADATA_TAG;
+    }
+    r = reader_of(map);
+    while (has_tags && metadata_next(&r, ret_entry))
+        if (ret_entry->kind == METADATA_TAG && !names_tag(changes, ret_entry->name))
+            return true;
+    return false;
+}

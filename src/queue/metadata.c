@@ -1,0 +1,72 @@
+/* Validates, replaces and loads the metadata of queues and topics. */
+#include "queue/metadata.h"
+
+#include "base/text.h"
+#include "queue/tenant.h"
+#include "queue/undo_records.h"
+
+bool
+metadata_is_valid(struct slice map)
+{
+    struct reader r = reader_of(map);
+    struct metadata_entry previous = {.kind = METADATA_ATTRIBUTE};
+    struct metadata_entry entry;
+    while (metadata_next(&r, &entry)) {
+        if (metadata_compare(&previous, &entry) >= 0 || !utf8_is_valid(entry.name) ||
+            !utf8_is_valid(entry.value))
+            return false;
+        previous = entry;
+    }
+    return reader_done(&r) && map.size <= METADATA_BYTES;
+}
+
+/* Returns the start of a map, up to its first tag. */
+static struct slice
+attributes_of(struct slice map)
+{
+    struct reader r = reader_of(map);
+    struct metadata_entry entry;
+    size_t size = 0;
+    while (metadata_next(&r, &entry) && entry.kind == METADATA_ATTRIBUTE)
+        size = map.size - reader_left(&r);
+    return slice_of(map.data, size);
+}
+
+struct blob *
+metadata_swap(struct state *s, struct queue *q, struct blob *map)
+{
+    struct blob *old = q->metadata;
+    uint64_t growth = (uint64_t)metadata_slice(map).size - metadata_slice(old).size;
+    q->metadata = map;
+    s->metadata_bytes += growth;
+    if (growth != 0)
+        account_add(&s->accounts, q->tenant->account, ACCOUNT_METADATA, growth);
+    return old;
+}
+
+void
+metadata_set(struct state *s, struct queue *q, struct slice map, uint64_t now_ms)
+{
+    uint64_t old_changed_ms = q->changed_ms;
+    if (!slice_equal(attributes_of(map), attributes_of(metadata_slice(q->metadata))))
+        q->changed_ms = now_ms;
+    struct blob *old = metadata_swap(s, q, map.size == 0 ? NULL : blob_copy(map));
+    struct undo_record *undo = undo_log_add(s, UNDO_METADATA);
+    if (undo == NULL) {
+        blob_put(old);
+        return;
+    }
+    undo->metadata.queue = q;
+    undo->metadata.old = old;
+    undo->metadata.old_changed_ms = old_changed_ms;
+}
+
+enum status
+snapshot_metadata_get(struct state *s, struct queue *q, struct reader *r)
+{
+    struct slice map = read_slice(r, reader_left(r));
+    if (q == NULL || q->metadata != NULL || map.size == 0 || !metadata_is_valid(map))
+        return ST_CORRUPT;
+    blob_put(metadata_swap(s, q, blob_copy(map)));
+    return ST_OK;
+}

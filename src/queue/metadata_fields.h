@@ -1,0 +1,157 @@
+/* Defines the encoding of metadata, which is a small map of text entries that each queue and
+ * topic has (decision 123). The entries are tags, and the attributes of SQS and SNS that are not
+ * queue settings, such as Policy.
+ *
+ * An encoded map is a sequence of entries, sorted by kind and then by name, without duplicates:
+ *
+ *   size
+ *   1    enum metadata_kind
+ *   4    size of the name, from 1 to METADATA_NAME_BYTES
+ *   ...  name, in UTF-8
+ *   4    size of the value
+ *   ...  value, in UTF-8
+ *
+ * An encoded list of changes is a sequence of entries in any order, each preceded by one byte
+ * with its enum metadata_change. broker/metadata.h applies such a list to a map.
+ *
+ * This header contains only plain data and inline functions, so src/rpc and the protocols may
+ * include it. Any thread may call the functions. */
+#ifndef HF_QUEUE_METADATA_FIELDS_H
+#define HF_QUEUE_METADATA_FIELDS_H
+
+#include "base/blob.h"
+
+#define METADATA_BYTES            (96u << 10) /* The maximum size of an encoded map. */
+#define METADATA_NAME_BYTES       512
+#define METADATA_TAGS             50  /* The maximum number of tags in a map. */
+#define METADATA_CHANGES          256 /* The maximum number of changes in a list. */
+/* The maximum lengths of a tag's name and value, in Unicode characters. */
+#define METADATA_TAG_NAME_LENGTH  128
+#define METADATA_TAG_VALUE_LENGTH 256
+
+/* The names of the attributes that the broker reads. */
+#define METADATA_POLICY        "Policy"
+#define METADATA_REDRIVE_ALLOW "RedriveAllowPolicy"
+
+enum metadata_kind {
+    METADATA_ATTRIBUTE,
+    METADATA_TAG,
+};
+
+enum metadata_change {
+    METADATA_SET,
+    METADATA_REMOVE, /* Removes the entry if it exists. The value is ignored. */
+    /* Sets the entry unless it exists. A request to create a queue that already exists
+     * succeeds whatever value that queue has for the entry. */
+    METADATA_DEFAULT,
+    /* Appends a statement to the attribute Policy, which must exist. The name is the
+     * statement's Sid, and the value is the statement as a JSON object. */
+    METADATA_ADD_STATEMENT,
+    /* Removes the statement whose Sid is the name from the attribute Policy. Removing the last
+     * statement removes the attribute. */
+    METADATA_REMOVE_STATEMENT,
+};
+
+/* One entry. The slices borrow from the encoded map or list of changes. */
+struct metadata_entry {
+    enum metadata_kind kind;
+    struct slice name;
+    struct slice value;
+};
+
+/* Returns the bytes of an encoded map, borrowed from `map`. NULL is the empty map. */
+static inline struct slice
+metadata_slice(const struct blob *map)
+{
+    return map == NULL ? slice_of(NULL, 0) : blob_slice(map);
+}
+
+/* Appends an encoded entry. */
+static inline void
+metadata_put(struct bytes *out, const struct metadata_entry *entry)
+{
+    bytes_put_u8(out, (uint8_t)entry->kind);
+    bytes_put_block(out, entry->name);
+    bytes_put_block(out, entry->value);
+}
+
+/* Appends a change to an encoded list of changes. */
+static inline void
+metadata_put_change(struct bytes *changes,
+                    enum metadata_change change,
+                    enum metadata_kind kind,
+                    struct slice name,
+                    struct slice value)
+{
+    bytes_put_u8(changes, (uint8_t)change);
+    metadata_put(changes, &(struct metadata_entry){kind, name, value});
+}
+
+/* Decodes the next entry of a map. Returns false at the end of the map. Also returns false, and
+ * sets r->bad, if the entry is malformed. */
+static inline bool
+metadata_next(struct reader *r, struct metadata_entry *ret_entry)
+{
+    if (r->bad || reader_left(r) == 0)
+        return false;
+    uint8_t kind = read_u8(r);
+    ret_entry->kind = kind == METADATA_TAG ? METADATA_TAG : METADATA_ATTRIBUTE;
+    ret_entry->name = read_block(r, METADATA_NAME_BYTES);
+    ret_entry->value = read_block(r, METADATA_BYTES);
+    r->bad |= kind > METADATA_TAG || ret_entry->name.size == 0;
+    return !r->bad;
+}
+
+/* Works like metadata_next() for a list of changes. */
+static inline bool
+metadata_next_change(struct reader *r,
+                     enum metadata_change *ret_change,
+                     struct metadata_entry *ret_entry)
+{
+    if (r->bad || reader_left(r) == 0)
+        return false;
+    uint8_t change = read_u8(r);
+    r->bad |= change > METADATA_REMOVE_STATEMENT || !metadata_next(r, ret_entry);
+    *ret_change = r->bad ? METADATA_SET : (enum metadata_change)change;
+    return !r->bad;
+}
+
+/* Looks up an entry of an encoded map, and stores its value, borrowed from the map, in
+ * *ret_value. If there is no such entry, returns false and stores an empty slice. */
+static inline bool
+metadata_find(struct slice map,
+              enum metadata_kind kind,
+              struct slice name,
+              struct slice *ret_value)
+{
+    struct reader r = reader_of(map);
+    struct metadata_entry entry;
+    while (metadata_next(&r, &entry)) {
+        if (entry.kind == kind && slice_equal(entry.name, name)) {
+            *ret_value = entry.value;
+            return true;
+        }
+    }
+    *ret_value = slice_of(NULL, 0);
+    return false;
+}
+
+/* Returns the value of an attribute, borrowed from the map. It is empty if the map does not
+ * have the attribute. */
+static inline struct slice
+metadata_attribute(struct slice map, const char *name)
+{
+    struct slice value;
+    (void)metadata_find(map, METADATA_ATTRIBUTE, slice_from_text(name), &value);
+    return value;
+}
+
+/* Compares two entries in the order of a map, with a result like that of memcmp(). */
+static inline int
+metadata_compare(const struct metadata_entry *a, const struct metadata_entry *b)
+{
+    return a->kind != b->kind ? (int)a->kind - (int)b->kind
+                              : slice_compare(a->name, b->name);
+}
+
+#endif
