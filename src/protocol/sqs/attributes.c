@@ -9,9 +9,14 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
-#define NAME_BYTES 256
-#define TYPE_BYTES 256
+#define NAME_BYTES    256
+#define TYPE_BYTES    256
+/* The precision of a Number, and the range of its magnitude as powers of ten. */
+#define NUMBER_DIGITS 38
+#define EXPONENT_MIN  (-128)
+#define EXPONENT_MAX  126
 
 bool
 is_message_text(struct slice text)
@@ -19,16 +24,37 @@ is_message_text(struct slice text)
     return utf8_is_valid(text) && xml_can_carry(text);
 }
 
+struct sqs_error
+sqs_trace_header(const struct http_request *r, struct slice *ret_trace)
+{
+    *ret_trace = http_header(r, "x-amzn-trace-id");
+    if (ret_trace->size == 0 ||
+        (ret_trace->size <= SQS_TRACE_BYTES && is_message_text(*ret_trace)))
+        return sqs_no_error();
+    return sqs_refuse(FAULT_PARAMETER,
+                      "The header X-Amzn-Trace-Id must be text of at most 4096 bytes.");
+}
+
+/* Amazon documents only ASCII names, but accepts letters such as U+00F8. This function therefore
+ * accepts all characters from U+00C0 on. In UTF-8, those from U+0080 to U+00BF start with 0xc2. */
 static bool
-is_name(struct slice name)
+has_name_characters(struct slice name)
 {
     for (size_t i = 0; i < name.size; i++) {
         uint8_t c = name.data[i];
         if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-              (c >= '0' && c <= '9') || c == '_' || c == '-' || c == '.'))
+              (c >= '0' && c <= '9') || c == '_' || c == '-' || c == '.' ||
+              (c >= 0x80 && c != 0xc2)))
             return false;
     }
-    return name.size > 0 && name.size <= NAME_BYTES;
+    return is_message_text(name);
+}
+
+static bool
+has_prefix_in_any_case(struct slice name, const char *prefix)
+{
+    size_t size = strlen(prefix);
+    return name.size >= size && strncasecmp((const char *)name.data, prefix, size) == 0;
 }
 
 /* Returns true if type is the given base type, with or without a suffix, such as
@@ -56,13 +82,39 @@ skip_sign(struct slice s, size_t at)
     return at < s.size && (s.data[at] == '-' || s.data[at] == '+') ? at + 1 : at;
 }
 
-/* Returns true for a decimal number such as -42.5, 007, .5 or 1e-9. */
+/* Returns true if a number is within the precision and range of a Number. `mantissa` consists of
+ * digits with at most one period, and whole_digits of them come before the period. */
+static bool
+is_representable(struct slice mantissa, size_t whole_digits, int64_t exponent)
+{
+    int64_t first = -1; /* The index of the first digit that is not 0. */
+    int64_t last = -1;
+    int64_t index = 0;
+    uint8_t leading = 0;
+    for (size_t i = 0; i < mantissa.size; i++) {
+        uint8_t c = mantissa.data[i];
+        if (c > '0' && first < 0) {
+            first = index;
+            leading = c;
+        }
+        last = c > '0' ? index : last;
+        index += c != '.';
+    }
+    int64_t power = (int64_t)whole_digits - first - 1 + exponent;
+    return first < 0 || (last - first < NUMBER_DIGITS && power >= EXPONENT_MIN &&
+                         (power < EXPONENT_MAX ||
+                          (power == EXPONENT_MAX && first == last && leading == '1')));
+}
+
+/* Returns true for a decimal number such as -42.5, 007, .5 or 1e-9 that a Number can hold. */
 static bool
 is_number(struct slice s)
 {
-    size_t at = skip_sign(s, 0);
-    size_t digits = count_digits(s, at);
-    at += digits;
+    size_t begin = skip_sign(s, 0);
+    size_t whole_digits = count_digits(s, begin);
+    size_t digits = whole_digits;
+    size_t at = begin + digits;
+    int64_t exponent = 0;
     if (at < s.size && s.data[at] == '.') {
         size_t more = count_digits(s, at + 1);
         digits += more;
@@ -70,39 +122,57 @@ is_number(struct slice s)
     }
     if (digits == 0)
         return false;
+    struct slice mantissa = slice_of(s.data + begin, at - begin);
     if (at < s.size && (s.data[at] | 0x20) == 'e') {
+        int64_t sign = at + 1 < s.size && s.data[at + 1] == '-' ? -1 : 1;
         at = skip_sign(s, at + 1);
         digits = count_digits(s, at);
-        at += digits;
+        for (size_t end = at + digits; at < end; at++)
+            if (exponent < INT32_MAX)
+                exponent = 10 * exponent + (s.data[at] - '0');
+        exponent *= sign;
     }
-    return digits > 0 && at == s.size;
+    return digits > 0 && at == s.size &&
+           is_representable(mantissa, whole_digits, exponent);
 }
 
-static const char *
-find_error(const struct sqs_attribute *a)
+enum attribute_problem
+attribute_find_problem(const struct sqs_attribute *a)
 {
-    bool is_binary = is_type(a->type, "Binary");
-    bool is_counted = is_type(a->type, "Number");
-    if (!is_name(a->name))
-        return "A message attribute name must be 1 to 256 letters, digits, "
-               "underscores, hyphens and periods.";
-    if ((!is_binary && !is_counted && !is_type(a->type, "String")) ||
+    struct slice name = a->name;
+    bool has_bytes = is_type(a->type, "Binary");
+    bool has_number = is_type(a->type, "Number");
+    if (name.size == 0 || name.size > NAME_BYTES)
+        return ATTRIBUTE_NAME_SIZE;
+    if (!has_name_characters(name))
+        return ATTRIBUTE_NAME_CHARACTER;
+    if (name.data[0] == '.' || name.data[name.size - 1] == '.' ||
+        memmem(name.data, name.size, "..", 2) != NULL)
+        return ATTRIBUTE_NAME_PERIOD;
+    if (a->type.size == 0)
+        return ATTRIBUTE_TYPE_MISSING;
+    if ((!has_bytes && !has_number && !is_type(a->type, "String")) ||
         a->type.size > TYPE_BYTES || !is_message_text(a->type))
-        return "The DataType of a message attribute must be String, Number or Binary, "
-               "optionally followed by a period and a label.";
-    if (is_binary ? a->base64.size == 0 || !base64_is_valid(a->base64)
-                  : a->text.size == 0 || !is_message_text(a->text))
-        return "A message attribute must have a non-empty value that matches its "
-               "DataType.";
-    if (is_counted && !is_number(a->text))
-        return "A message attribute of type Number must have a numeric value.";
-    return NULL;
+        return ATTRIBUTE_TYPE_INVALID;
+    if (a->has_list)
+        return ATTRIBUTE_VALUE_LIST;
+    if ((has_bytes ? a->base64 : a->text).size == 0)
+        return ATTRIBUTE_VALUE_MISSING;
+    if (a->base64.size > 0 && a->text.size > 0)
+        return ATTRIBUTE_VALUE_BOTH;
+    if (has_bytes ? !base64_is_valid(a->base64) : !is_message_text(a->text))
+        return ATTRIBUTE_VALUE_INVALID;
+    if (has_number && !is_number(a->text))
+        return ATTRIBUTE_VALUE_NUMBER;
+    if (has_prefix_in_any_case(name, "AWS.") || has_prefix_in_any_case(name, "Amazon."))
+        return ATTRIBUTE_NAME_RESERVED;
+    return ATTRIBUTE_VALID;
 }
 
 /* Uses insertion sort, because there are few attributes and they are usually sorted
  * already. */
-static void
-sort_by_name(struct sqs_attribute *items, size_t count)
+const struct sqs_attribute *
+attributes_sort(struct sqs_attribute *items, size_t count)
 {
     for (size_t i = 1; i < count; i++) {
         struct sqs_attribute item = items[i];
@@ -111,23 +181,54 @@ sort_by_name(struct sqs_attribute *items, size_t count)
             items[at] = items[at - 1];
         items[at] = item;
     }
+    for (size_t i = 1; i < count; i++)
+        if (slice_equal(items[i - 1].name, items[i].name))
+            return &items[i];
+    return NULL;
 }
+
+static const char *const problem_texts[] = {
+    [ATTRIBUTE_NAME_SIZE] = "Its name must have 1 to 256 bytes.",
+    [ATTRIBUTE_NAME_CHARACTER] =
+        "Its name may contain only letters, digits, underscores, hyphens and periods.",
+    [ATTRIBUTE_NAME_PERIOD] =
+        "Its name must not start or end with a period, or have two periods in a row.",
+    [ATTRIBUTE_TYPE_MISSING] = "It has no DataType.",
+    [ATTRIBUTE_TYPE_INVALID] =
+        "Its DataType must be String, Number or Binary, optionally followed by a "
+        "period and a label, in at most 256 bytes.",
+    [ATTRIBUTE_VALUE_LIST] = "StringListValues and BinaryListValues are not supported.",
+    [ATTRIBUTE_VALUE_MISSING] =
+        "It must have a non-empty value that matches its DataType.",
+    [ATTRIBUTE_VALUE_BOTH] = "It must not have both a StringValue and a BinaryValue.",
+    [ATTRIBUTE_VALUE_INVALID] = "A StringValue may contain the same characters as a "
+                                "message body, and a BinaryValue must be base64.",
+    [ATTRIBUTE_VALUE_NUMBER] =
+        "A Number must be a decimal number with at most 38 significant digits, and 0 "
+        "or of a magnitude from 1e-128 to 1e126.",
+    [ATTRIBUTE_NAME_RESERVED] =
+        "Names that start with 'AWS.' or 'Amazon.' are reserved.",
+};
 
 struct sqs_error
 attributes_check(struct sqs_attributes *set)
 {
     if (set->has_more)
-        return sqs_refuse(FAULT_PARAMETER, "A message can have at most 10 attributes.");
+        return sqs_refuse(FAULT_PARAMETER,
+                          "A message can have at most 10 MessageAttributes.");
     for (size_t i = 0; i < set->count; i++) {
-        const char *error = find_error(&set->items[i]);
-        if (error != NULL)
-            return sqs_refuse(FAULT_PARAMETER, error);
+        enum attribute_problem problem = attribute_find_problem(&set->items[i]);
+        if (problem != ATTRIBUTE_VALID)
+            return sqs_refusef(problem == ATTRIBUTE_VALUE_LIST ? FAULT_UNSUPPORTED
+                                                               : FAULT_PARAMETER,
+                               "The message attribute '%.*s' is invalid. %s",
+                               SQS_SHOWN(set->items[i].name), problem_texts[problem]);
     }
-    sort_by_name(set->items, set->count);
-    for (size_t i = 1; i < set->count; i++)
-        if (slice_equal(set->items[i - 1].name, set->items[i].name))
-            return sqs_refuse(FAULT_PARAMETER,
-                              "Two message attributes have the same name.");
+    const struct sqs_attribute *repeated = attributes_sort(set->items, set->count);
+    if (repeated != NULL)
+        return sqs_refusef(FAULT_PARAMETER,
+                           "The message attribute '%.*s' occurs twice.",
+                           SQS_SHOWN(repeated->name));
     return sqs_no_error();
 }
 
@@ -150,11 +251,11 @@ decoded_size(struct slice base64)
 }
 
 size_t
-attributes_counted_size(const struct sqs_attributes *set)
+attributes_counted_size(const struct sqs_attribute *items, size_t count)
 {
     size_t size = 0;
-    for (size_t i = 0; i < set->count; i++) {
-        const struct sqs_attribute *a = &set->items[i];
+    for (size_t i = 0; i < count; i++) {
+        const struct sqs_attribute *a = &items[i];
         size += a->name.size + a->type.size +
                 (is_binary(a) ? decoded_size(a->base64) : a->text.size);
     }
@@ -162,11 +263,11 @@ attributes_counted_size(const struct sqs_attributes *set)
 }
 
 struct slice
-attributes_label(const struct sqs_attributes *set, const char *name)
+attributes_label(const struct sqs_attribute *items, size_t count, const char *name)
 {
-    for (size_t i = 0; i < set->count; i++)
-        if (slice_equal(set->items[i].name, slice_from_text(name)))
-            return is_binary(&set->items[i]) ? LABEL_BAD : set->items[i].text;
+    for (size_t i = 0; i < count; i++)
+        if (slice_equal(items[i].name, slice_from_text(name)))
+            return is_binary(&items[i]) ? LABEL_BAD : items[i].text;
     return slice_of(NULL, 0);
 }
 
@@ -178,10 +279,10 @@ put_sized(struct bytes *out, struct slice s)
 }
 
 void
-attributes_put(const struct sqs_attributes *set, struct bytes *out)
+attributes_put(const struct sqs_attribute *items, size_t count, struct bytes *out)
 {
-    for (size_t i = 0; i < set->count; i++) {
-        const struct sqs_attribute *a = &set->items[i];
+    for (size_t i = 0; i < count; i++) {
+        const struct sqs_attribute *a = &items[i];
         put_sized(out, a->name);
         put_sized(out, a->type);
         bytes_put_u8(out, is_binary(a) ? SQS_BLOCK_BINARY : SQS_BLOCK_TEXT);
@@ -190,7 +291,7 @@ attributes_put(const struct sqs_attributes *set, struct bytes *out)
             continue;
         }
         bytes_put_u32be(out, (uint32_t)decoded_size(a->base64));
-        /* attributes_check() has validated the text. */
+        /* The caller has validated the text. */
         (void)!base64_decode(a->base64, out);
     }
 }

@@ -32,11 +32,15 @@ batch_check(const struct sqs_input *in)
     if (in->entry_count == 0)
         return sqs_refuse(FAULT_EMPTY_BATCH, NULL);
     for (unsigned i = 0; i < in->entry_count; i++) {
-        if (!is_id(in->entries[i]->id))
-            return sqs_refuse(FAULT_BATCH_ID, NULL);
+        struct slice id = in->entries[i]->id;
+        if (!is_id(id))
+            return sqs_refusef(FAULT_BATCH_ID, "The Id '%.*s' is invalid. %s",
+                               SQS_SHOWN(id), fault_info(FAULT_BATCH_ID)->text);
         for (unsigned j = 0; j < i; j++)
-            if (slice_equal(in->entries[i]->id, in->entries[j]->id))
-                return sqs_refuse(FAULT_BATCH_IDS, NULL);
+            if (slice_equal(id, in->entries[j]->id))
+                return sqs_refusef(FAULT_BATCH_IDS,
+                                   "Two entries of the batch have the Id '%.*s'.",
+                                   SQS_SHOWN(id));
     }
     return sqs_no_error();
 }
@@ -50,7 +54,19 @@ batch_save_entry(struct request_state *a,
         saved->id_size = (uint8_t)e->id.size;
         memcpy(saved->id, e->id.data, e->id.size);
     }
+    if (saved->error.text != NULL)
+        saved->text_size = (uint16_t)(strlen(saved->error.text) + 1);
     bytes_put(&a->more, saved, sizeof *saved);
+    bytes_put(&a->more, saved->error.text, saved->text_size);
+}
+
+/* Reads an entry that batch_save_entry() has saved. Its error text is borrowed from r. */
+static void
+read_saved_entry(struct reader *r, struct saved_entry *ret_saved)
+{
+    read_copy(r, ret_saved, sizeof *ret_saved);
+    if (ret_saved->text_size > 0)
+        ret_saved->error.text = (const char *)read_slice(r, ret_saved->text_size).data;
 }
 
 struct sqs_request_result
@@ -138,8 +154,8 @@ put_list(struct response_state *b, const struct api_request *api_request, bool i
     size_t count = 0;
     if (is_valid)
         snprintf(item, sizeof(item), "%sResultEntry", sqs_action_name(b->saved.action));
-    for (size_t i = 0; i < b->more.size / sizeof(saved); i++) {
-        memcpy(&saved, b->more.data + i * sizeof(saved), sizeof(saved));
+    for (struct reader r = reader_of(b->more); reader_left(&r) > 0;) {
+        read_saved_entry(&r, &saved);
         struct sqs_error error = saved.error;
         size_t mine = at;
         if (error.fault == FAULT_NONE)

@@ -1,12 +1,17 @@
 /* Holds the table of SQS errors and maps the broker's failure codes to them. */
 #include "protocol/sqs/fault.h"
 
+#include "base/text.h"
+#include "protocol/http/xml.h"
 #include "rpc/api_request.h"
 #include "rpc/error.h"
 
 #include <assert.h>
+#include <stdarg.h>
+#include <stdio.h>
 
-#define OLD "AWS.SimpleQueueService."
+#define OLD        "AWS.SimpleQueueService."
+#define TEXT_BYTES 768
 
 /* clang-format off */
 static const struct fault_info table[FAULT_COUNT] = {
@@ -31,7 +36,7 @@ static const struct fault_info table[FAULT_COUNT] = {
     [FAULT_MISSING] = {"MissingRequiredParameterException", "MissingParameter", 400,
         "A parameter is missing."},
     [FAULT_CONTENTS] = {"InvalidMessageContents", "InvalidMessageContents", 400,
-        "A message may have only tab, LF, CR, and U+0020 to U+D7FF, U+E000 to U+FFFD, U+10000 to U+10FFFF in it."},
+        "A MessageBody may have only tab, LF, CR, and U+0020 to U+D7FF, U+E000 to U+FFFD, U+10000 to U+10FFFF in it."},
     [FAULT_ATTRIBUTE_NAME] = {"InvalidAttributeName", "InvalidAttributeName", 400,
         "The queue attribute is unknown or cannot be set."},
     [FAULT_ATTRIBUTE_VALUE] = {"InvalidAttributeValue", "InvalidAttributeValue", 400,
@@ -47,7 +52,7 @@ static const struct fault_info table[FAULT_COUNT] = {
     [FAULT_BATCH_ID] = {"InvalidBatchEntryId", OLD "InvalidBatchEntryId", 400,
         "The Id of a batch entry must be 1 to 80 letters, digits, hyphens and underscores."},
     [FAULT_BATCH_SIZE] = {"BatchRequestTooLong", OLD "BatchRequestTooLong", 400,
-        "The messages of a batch must not exceed 1048576 bytes in total."},
+        "The messages of a batch are too large in total."},
     [FAULT_NO_QUEUE] = {"QueueDoesNotExist", OLD "NonExistentQueue", 400,
         "The specified queue does not exist."},
     [FAULT_QUEUE_EXISTS] = {"QueueNameExists", "QueueAlreadyExists", 400,
@@ -72,6 +77,29 @@ fault_info(enum sqs_fault fault)
 {
     assert(fault > FAULT_NONE && fault < FAULT_COUNT);
     return &table[fault];
+}
+
+struct sqs_error
+sqs_refusef(enum sqs_fault fault, const char *format, ...)
+{
+    static _Thread_local char text[TEXT_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    struct slice all = slice_from_text(text);
+    if (!utf8_is_valid(all) || !xml_can_carry(all))
+        for (char *c = text; *c != '\0'; c++)
+            if (*c < ' ' || *c > '~')
+                *c = '?';
+    return sqs_refuse(fault, text);
+}
+
+struct sqs_error
+sqs_missing(const char *parameter)
+{
+    return sqs_refusef(FAULT_MISSING, "The parameter %s is missing or empty.",
+                       parameter);
 }
 
 /* Maps a failure that has no specific SQS error, according to how the client can react
@@ -114,14 +142,15 @@ fault_of_code(uint16_t code)
     case FAILURE_NO_LEASE:
     case FAILURE_GONE:
         return sqs_refuse(FAULT_PARAMETER,
-                          "The message is not in flight under this receipt handle.");
+                          "The message is not in flight under this ReceiptHandle.");
     case FAILURE_BODY_SIZE:
         return sqs_refuse(FAULT_PARAMETER,
                           "The message is longer than the queue's MaximumMessageSize.");
     case FAILURE_REQUEST_SIZE:
         return sqs_refuse(FAULT_PARAMETER, failure_text(code));
     case FAILURE_NO_TASK:
-        return sqs_refuse(FAULT_NO_RESOURCE, NULL);
+        return sqs_refuse(FAULT_NO_RESOURCE,
+                          "The task in TaskHandle does not exist or is not running.");
     case FAILURE_TASK_RUNNING:
         return sqs_refuse(FAULT_PARAMETER,
                           "A message move task is already running for this queue.");
@@ -133,7 +162,7 @@ fault_of_code(uint16_t code)
         return sqs_refuse(FAULT_PURGE, NULL);
     case FAILURE_NO_SOURCE:
         return sqs_refuse(FAULT_PARAMETER,
-                          "The source is not the dead letter queue of any queue.");
+                          "The SourceArn is not the dead letter queue of any queue.");
     case FAILURE_IS_TOPIC:
     case FAILURE_IN_USE:
     case FAILURE_PAUSED:

@@ -3,6 +3,8 @@
 #ifndef HF_PROTOCOL_SQS_FAULT_H
 #define HF_PROTOCOL_SQS_FAULT_H
 
+#include "base/bytes.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -41,8 +43,8 @@ enum sqs_fault {
     FAULT_COUNT
 };
 
-/* An error, or success if fault is FAULT_NONE. text is a static string, or NULL for the
- * fault's default text. */
+/* An error, or success if fault is FAULT_NONE. text is a static string, a text from
+ * sqs_refusef(), or NULL for the fault's default text. */
 struct sqs_error {
     enum sqs_fault fault;
     const char *text;
@@ -65,6 +67,19 @@ sqs_refuse(enum sqs_fault fault, const char *text)
 {
     return (struct sqs_error){fault, text};
 }
+
+/* Returns an error whose text is formatted as by printf(). The text is in a buffer of the calling
+ * thread, and is valid until that thread's next call. A long text is truncated, and characters that a
+ * response cannot contain become question marks. No argument may point into an earlier text. */
+struct sqs_error sqs_refusef(enum sqs_fault fault, const char *format, ...)
+    PRINTF_LIKE(2, 3);
+
+/* Expands to the arguments for "%.*s" that show the start of a slice from a request. */
+#define SQS_SHOWN(s)                                                                   \
+    (int)((s).size < 256 ? (s).size : 256), (s).size == 0 ? "" : (const char *)(s).data
+
+/* Returns FAULT_MISSING with a text that names the parameter. */
+struct sqs_error sqs_missing(const char *parameter);
 
 /* Returns the value that means success. */
 static inline struct sqs_error

@@ -68,6 +68,7 @@ static const struct member members[] = {
     OF_INPUT("MessageSystemAttributeNames", MEMBER_NAMES, names),
     OF_INPUT("AttributeNames", MEMBER_NAMES, names),
     OF_INPUT("MessageAttributeNames", MEMBER_NAMES, message_names),
+    OF_INPUT("ReceiveRequestAttemptId", MEMBER_TEXT, attempt),
     OF_INPUT("QueueName", MEMBER_TEXT, queue_name),
     OF_INPUT("QueueNamePrefix", MEMBER_TEXT, prefix),
     OF_INPUT("Attributes", MEMBER_QUEUE_ATTRIBUTES, attributes),
@@ -141,6 +142,7 @@ input_begin(struct sqs_input *in, size_t buffer_bytes)
     memset(in, 0, offsetof(struct sqs_input, names));
     in->buffer = buffer;
     in->names.count = in->message_names.count = 0;
+    in->names.has_more = in->message_names.has_more = false;
     in->attribute_count = in->entry_count = 0;
     in->has_more_entries = false;
     begin_entry(&in->pool[SQS_ENTRIES], 0);
@@ -209,6 +211,8 @@ input_add_name(struct sqs_names *names, struct slice name)
 {
     if (names->count < SQS_NAMES)
         names->items[names->count++] = name;
+    else
+        names->has_more = true;
 }
 
 /* Returns the text after the last separator, or all of it if there is no separator. The

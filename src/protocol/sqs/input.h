@@ -57,6 +57,7 @@ struct sqs_attribute {
     struct slice type;   /* The DataType of a message attribute. */
     struct slice text;   /* The StringValue, or the value of a queue attribute. */
     struct slice base64; /* The BinaryValue. */
+    bool has_list; /* True if StringListValues or BinaryListValues has an element. */
 };
 
 struct sqs_attributes {
@@ -81,7 +82,7 @@ struct sqs_entry {
 
 struct sqs_names {
     uint8_t count;
-    /* The first SQS_NAMES names in the request. Any further names are ignored. */
+    bool has_more; /* True if the request had more names than `items` can hold. */
     struct slice items[SQS_NAMES];
 };
 
@@ -95,6 +96,7 @@ struct sqs_input {
     struct slice source;      /* SourceArn */
     struct slice destination; /* DestinationArn */
     struct slice task;        /* TaskHandle */
+    struct slice attempt;     /* ReceiveRequestAttemptId */
     struct sqs_number max_results;
     struct sqs_number max_messages;
     struct sqs_number wait;

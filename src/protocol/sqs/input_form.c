@@ -53,6 +53,9 @@ put_attribute(struct sqs_attribute *a, struct slice part, struct slice value)
         a->type = value;
     else if (is_text(part, "Value.BinaryValue"))
         a->base64 = value;
+    else if (value.size > 0 && part.size > 0 &&
+             memmem(part.data, part.size, "ListValue.", 10) != NULL)
+        a->has_list = true;
 }
 
 /* Stores an element of a list or map. rest is the index, followed by a field name for a

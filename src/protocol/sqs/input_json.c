@@ -43,6 +43,13 @@ key_of(struct json_input *j, const struct json_item *item)
     return plain(j->in, item->key, item->has_escaped_key);
 }
 
+static void
+skip(struct json_input *j, const struct json_item *item)
+{
+    if (item->type == JSON_OBJECT || item->type == JSON_ARRAY)
+        json_walk_skip(&j->walk);
+}
+
 static bool
 read_number(const struct json_item *item, struct sqs_number *to)
 {
@@ -93,13 +100,17 @@ read_attribute(struct json_input *j, struct sqs_attribute *a)
     struct json_item item;
     while (json_walk_next(&j->walk, &item)) {
         struct slice key = key_of(j, &item);
-        if (item.type == JSON_OBJECT || item.type == JSON_ARRAY) {
-            json_walk_skip(&j->walk); /* SQS does not implement list values. */
-            continue;
-        }
         struct slice *to = NULL;
         struct sqs_attribute nowhere;
         struct sqs_attribute *into = a == NULL ? &nowhere : a;
+        if (item.type == JSON_OBJECT || item.type == JSON_ARRAY) {
+            /* Some SDKs always send StringListValues and BinaryListValues as empty lists. */
+            while (json_walk_next(&j->walk, &item)) {
+                into->has_list = true;
+                skip(j, &item);
+            }
+            continue;
+        }
         if (slice_equal(key, slice_from_text("DataType")))
             to = &into->type;
         else if (slice_equal(key, slice_from_text("StringValue")))
@@ -160,13 +171,6 @@ read_member(struct json_input *j,
     }
     *(struct slice *)to = text_of(j, item);
     return item->type == JSON_STRING;
-}
-
-static void
-skip(struct json_input *j, const struct json_item *item)
-{
-    if (item->type == JSON_OBJECT || item->type == JSON_ARRAY)
-        json_walk_skip(&j->walk);
 }
 
 static bool

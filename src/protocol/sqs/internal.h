@@ -47,8 +47,10 @@ struct sqs_saved {
 /* The saved state of one batch entry, or of the only entry of a single-message
  * action. */
 struct saved_entry {
-    /* If set, the entry failed validation and is not in the API request. */
+    /* If set, the entry failed validation and is not in the API request. A copy of the error's
+     * text, with text_size bytes including the NUL, follows this struct in the saved state. */
     struct sqs_error error;
+    uint16_t text_size;
     uint8_t id_size;
     bool has_attributes;
     bool has_system;
@@ -66,6 +68,8 @@ struct request_state {
     struct access_verdict verdict;
     struct slice queue; /* The name of the queue, or empty for ListQueues. */
     bool is_fifo;       /* True if the queue's name ends in ".fifo". */
+    /* For a send, the AWSTraceHeader of the messages that do not specify their own. */
+    struct slice trace;
     /* The bit mask of the attributes that the response must include. It is copied to
      * sqs_saved.wanted. */
     uint32_t wanted;
@@ -108,6 +112,10 @@ struct slice sqs_arn_queue(struct slice arn);
 bool sqs_is_fifo(struct slice queue);
 /* Returns true if the number is absent or is from min to max inclusive. */
 bool sqs_is_in_range(struct sqs_number n, int64_t min, int64_t max);
+/* Returns FAULT_PARAMETER with a text that names the parameter and its value, unless
+ * sqs_is_in_range() is true. */
+struct sqs_error
+sqs_check_range(const char *parameter, struct sqs_number n, int64_t min, int64_t max);
 /* Appends the queue URL "http://host/000000000000/name", with the scheme and host that
  * the client used. */
 void sqs_put_url(const struct response_state *b, struct slice queue, struct bytes *out);
@@ -183,6 +191,10 @@ struct sqs_error nothing_respond(struct response_state *b,
                                  struct api_request *api_request);
 
 /* --- send.c, receive.c --- */
+
+/* Validates an optional group id, deduplication id or receive attempt id. Returns FAULT_PARAMETER
+ * with a text that names the parameter, unless the id has 1 to 128 characters from ! to ~. */
+struct sqs_error sqs_check_id(const char *parameter, struct slice id);
 
 /* Builds the API request for SendMessage or SendMessageBatch. */
 struct sqs_request_result send_request(struct request_state *a);

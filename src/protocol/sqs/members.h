@@ -49,7 +49,7 @@ struct sqs_attribute *input_attribute(struct sqs_attributes *set, uint64_t numbe
  * Returns NULL if there are already SQS_QUEUE_ATTRIBUTES others. */
 struct sqs_attribute *input_queue_attribute(struct sqs_input *in, uint64_t number);
 
-/* Appends a name to the list, unless the list is full. */
+/* Appends a name to the list, or sets has_more if the list is full. */
 void input_add_name(struct sqs_names *names, struct slice name);
 /* Completes parsing. Extracts the queue name from its URL, and creates the only entry
  * of a single-message action. */

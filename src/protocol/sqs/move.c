@@ -6,26 +6,28 @@
 
 #include <string.h>
 
-#define RATE_MAX 500
+#define RATE_MAX       500
+#define NO_DESTINATION "The queue in DestinationArn does not exist."
 
 struct sqs_request_result
 move_start_request(struct request_state *a)
 {
     const struct sqs_input *in = a->in;
     struct slice target = sqs_arn_queue(in->destination);
-    if (!sqs_is_in_range(in->rate, 1, RATE_MAX))
-        return sqs_request_refuse(FAULT_PARAMETER,
-                                  "MaxNumberOfMessagesPerSecond must be 1 to 500.");
+    struct sqs_error error =
+        sqs_check_range("MaxNumberOfMessagesPerSecond", in->rate, 1, RATE_MAX);
+    if (error.fault != FAULT_NONE)
+        return (struct sqs_request_result){error, NULL};
     if (target.size > API_NAME_BYTES ||
         (in->destination.data != NULL && target.size == 0))
-        return sqs_request_refuse(FAULT_NO_RESOURCE, NULL);
+        return sqs_request_refuse(FAULT_NO_RESOURCE, NO_DESTINATION);
     if (target.size > 0 &&
         (access_permissions(a->signer.key, target) & ACCESS_PUBLISH) == 0)
         return sqs_request_refuse(FAULT_DENIED, NULL);
     if (target.size > 0 &&
         (sqs_is_fifo(target) != a->is_fifo || slice_equal(target, a->queue)))
         return sqs_request_refuse(FAULT_PARAMETER,
-                                  "The destination must be a different queue of the "
+                                  "DestinationArn must be a different queue of the "
                                   "same type (FIFO or standard) as the source.");
     struct api_request *api_request =
         api_request_new(API_MOVE_START, a->x->conn, a->queue, 0);
@@ -42,8 +44,9 @@ struct sqs_request_result
 move_list_request(struct request_state *a)
 {
     struct sqs_number max = a->in->max_results;
-    if (!sqs_is_in_range(max, 1, API_TASKS))
-        return sqs_request_refuse(FAULT_PARAMETER, "MaxResults must be 1 to 10.");
+    struct sqs_error error = sqs_check_range("MaxResults", max, 1, API_TASKS);
+    if (error.fault != FAULT_NONE)
+        return (struct sqs_request_result){error, NULL};
     struct api_request *api_request =
         api_request_new(API_MOVE_LIST, a->x->conn, a->queue, 0);
     if (api_request != NULL)
@@ -132,8 +135,11 @@ put_task(struct response_state *b, const char *source, const struct queue_task *
 static struct sqs_error
 error_of(uint16_t code)
 {
-    if (code == FAILURE_NO_QUEUE || code == FAILURE_NO_TARGET)
-        return sqs_refuse(FAULT_NO_RESOURCE, NULL);
+    if (code == FAILURE_NO_QUEUE)
+        return sqs_refuse(FAULT_NO_RESOURCE,
+                          "The queue in SourceArn or TaskHandle does not exist.");
+    if (code == FAILURE_NO_TARGET)
+        return sqs_refuse(FAULT_NO_RESOURCE, NO_DESTINATION);
     return fault_of_code(code);
 }
 

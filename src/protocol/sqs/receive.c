@@ -10,10 +10,12 @@
 
 #include <string.h>
 
-#define WAIT_MAX     20
-#define MESSAGES_MAX 10
+#define WAIT_MAX      20
+#define MESSAGES_MAX  10
+/* A longer requested name cannot match: an attribute name has at most 256 bytes, plus ".*". */
+#define PATTERN_BYTES 258
 /* The estimated response size per message, excluding the body. */
-#define AROUND_BYTES 512
+#define AROUND_BYTES  512
 
 /* The bits for the system attributes that a client can request. */
 enum sqs_system_attribute {
@@ -68,8 +70,8 @@ bits_of(struct slice name)
 }
 
 /* Saves the requested system attributes as bits, and the requested message attribute
- * names as length-prefixed strings in a->more. Unknown system attribute names are
- * ignored. */
+ * names as length-prefixed strings in a->more. An unknown system attribute name
+ * selects nothing. It is not an error, because the API also lists the queue attributes here. */
 static void
 save_wanted_names(struct request_state *a)
 {
@@ -79,13 +81,35 @@ save_wanted_names(struct request_state *a)
     for (unsigned i = 0; i < in->message_names.count; i++) {
         struct slice name = in->message_names.items[i];
         if (slice_equal(name, slice_from_text("All")) ||
+            slice_equal(name, slice_from_text("*")) ||
             slice_equal(name, slice_from_text(".*"))) {
             a->wanted |= WANT_EVERY_MESSAGE_ATTRIBUTE;
-        } else if (name.size > 0 && name.size <= UINT8_MAX) {
-            bytes_put_u8(&a->more, (uint8_t)name.size);
+        } else if (name.size > 0 && name.size <= PATTERN_BYTES) {
+            bytes_put_u16(&a->more, (uint16_t)name.size);
             bytes_put_slice(&a->more, name);
         }
     }
+}
+
+static struct sqs_error
+check_receive(const struct request_state *a)
+{
+    const struct sqs_input *in = a->in;
+    struct sqs_error error =
+        sqs_check_range("MaxNumberOfMessages", in->max_messages, 1, MESSAGES_MAX);
+    if (error.fault == FAULT_NONE)
+        error = sqs_check_range("WaitTimeSeconds", in->wait, 0, WAIT_MAX);
+    if (error.fault == FAULT_NONE)
+        error = sqs_check_range("VisibilityTimeout", in->entries[0]->visibility, 0,
+                                LIMIT_LEASE_SECS);
+    if (error.fault == FAULT_NONE && a->is_fifo)
+        error = sqs_check_id("ReceiveRequestAttemptId", in->attempt);
+    if (error.fault == FAULT_NONE && (in->names.has_more || in->message_names.has_more))
+        error = sqs_refusef(FAULT_PARAMETER, "%s can have at most %d names.",
+                            in->names.has_more ? "MessageSystemAttributeNames"
+                                               : "MessageAttributeNames",
+                            SQS_NAMES);
+    return error;
 }
 
 struct sqs_request_result
@@ -93,14 +117,9 @@ receive_request(struct request_state *a)
 {
     const struct sqs_input *in = a->in;
     struct sqs_number visibility = in->entries[0]->visibility;
-    if (!sqs_is_in_range(in->max_messages, 1, MESSAGES_MAX))
-        return sqs_request_refuse(FAULT_PARAMETER,
-                                  "MaxNumberOfMessages must be 1 to 10.");
-    if (!sqs_is_in_range(in->wait, 0, WAIT_MAX))
-        return sqs_request_refuse(FAULT_PARAMETER, "WaitTimeSeconds must be 0 to 20.");
-    if (!sqs_is_in_range(visibility, 0, LIMIT_LEASE_SECS))
-        return sqs_request_refuse(FAULT_PARAMETER,
-                                  "VisibilityTimeout must be 0 to 43200.");
+    struct sqs_error error = check_receive(a);
+    if (error.fault != FAULT_NONE)
+        return (struct sqs_request_result){error, NULL};
     uint8_t count = in->max_messages.is_present ? (uint8_t)in->max_messages.value : 1;
     struct api_request *api_request =
         api_request_new(API_RECEIVE, a->x->conn, a->queue, count);
@@ -114,14 +133,15 @@ receive_request(struct request_state *a)
     return sqs_request_ok(api_request);
 }
 
-/* Returns true if name matches a pattern of the form "name" or "prefix.*". */
+/* Returns true if name matches a pattern of the form "name" or "prefix.*". The period is part of
+ * the wildcard, so "ord.*" matches both "ord.id" and "order". */
 static bool
 matches(struct slice pattern, struct slice name)
 {
     size_t size = pattern.size;
     if (size < 2 || memcmp(slice_end(pattern) - 2, ".*", 2) != 0)
         return slice_equal(pattern, name);
-    return name.size >= size - 1 && memcmp(name.data, pattern.data, size - 1) == 0;
+    return name.size >= size - 2 && memcmp(name.data, pattern.data, size - 2) == 0;
 }
 
 static bool
@@ -131,7 +151,7 @@ is_wanted(const struct response_state *b, struct slice name)
     if ((b->saved.wanted & WANT_EVERY_MESSAGE_ATTRIBUTE) != 0)
         return true;
     while (reader_left(&r) > 0)
-        if (matches(read_slice(&r, read_u8(&r)), name))
+        if (matches(read_slice(&r, read_u16(&r)), name))
             return true;
     return false;
 }
@@ -347,14 +367,17 @@ check_handle(const struct request_state *a,
              struct api_receipt_handle *ret_handle)
 {
     if (e->handle.size == 0)
-        return sqs_refuse(FAULT_MISSING, "The ReceiptHandle is missing.");
+        return sqs_missing("ReceiptHandle");
     if (is_change && !e->visibility.is_present)
-        return sqs_refuse(FAULT_MISSING, "The VisibilityTimeout is missing.");
-    if (!sqs_is_in_range(e->visibility, 0, LIMIT_LEASE_SECS))
-        return sqs_refuse(FAULT_PARAMETER, "VisibilityTimeout must be 0 to 43200.");
-    return handle_parse(e->handle, a->queue, ret_handle) == ST_OK
-               ? sqs_no_error()
-               : sqs_refuse(FAULT_HANDLE, NULL);
+        return sqs_missing("VisibilityTimeout");
+    struct sqs_error error =
+        sqs_check_range("VisibilityTimeout", e->visibility, 0, LIMIT_LEASE_SECS);
+    if (error.fault != FAULT_NONE ||
+        handle_parse(e->handle, a->queue, ret_handle) == ST_OK)
+        return error;
+    return sqs_refusef(FAULT_HANDLE,
+                       "The ReceiptHandle '%.*s' is not valid for this queue.",
+                       SQS_SHOWN(e->handle));
 }
 
 struct sqs_request_result

@@ -10,37 +10,33 @@
 
 #include <string.h>
 
-#define DELAY_MAX   900
-#define TRACE       "AWSTraceHeader"
-#define TRACE_BYTES 4096
+#define DELAY_MAX 900
+#define TRACE     "AWSTraceHeader"
 
-/* Returns true for a valid group id or deduplication id, which has 1 to 128 characters
- * from ! to ~. */
-static bool
-is_id(struct slice s)
+struct sqs_error
+sqs_check_id(const char *parameter, struct slice id)
 {
-    for (size_t i = 0; i < s.size; i++)
-        if (s.data[i] <= ' ' || s.data[i] > '~')
-            return false;
-    return s.size > 0 && s.size <= API_DEDUP_BYTES;
+    bool is_valid = id.size > 0 && id.size <= API_DEDUP_BYTES;
+    for (size_t i = 0; is_valid && i < id.size; i++)
+        is_valid = id.data[i] > ' ' && id.data[i] <= '~';
+    if (is_valid || id.data == NULL)
+        return sqs_no_error();
+    return sqs_refusef(FAULT_PARAMETER,
+                       "%s must be 1 to 128 ASCII letters, digits and punctuation "
+                       "characters, but it is '%.*s'.",
+                       parameter, SQS_SHOWN(id));
 }
 
 static struct sqs_error
 check_ids(const struct request_state *a, const struct sqs_entry *e)
 {
-    bool is_batch = sqs_action_is_batch(a->in->action);
-    if (a->is_fifo && e->group.size == 0)
-        return sqs_refuse(is_batch ? FAULT_PARAMETER : FAULT_MISSING,
+    if (a->is_fifo && e->group.data == NULL)
+        return sqs_refuse(sqs_action_is_batch(a->in->action) ? FAULT_PARAMETER
+                                                             : FAULT_MISSING,
                           "A message for a FIFO queue must have a MessageGroupId.");
-    if (e->group.data != NULL && !is_id(e->group))
-        return sqs_refuse(
-            FAULT_PARAMETER,
-            "MessageGroupId must be 1 to 128 printable ASCII characters.");
-    if (e->dedup.data != NULL && !is_id(e->dedup))
-        return sqs_refuse(
-            FAULT_PARAMETER,
-            "MessageDeduplicationId must be 1 to 128 printable ASCII characters.");
-    return sqs_no_error();
+    struct sqs_error error = sqs_check_id("MessageGroupId", e->group);
+    return error.fault != FAULT_NONE ? error
+                                     : sqs_check_id("MessageDeduplicationId", e->dedup);
 }
 
 /* Validates MessageSystemAttributes. Only AWSTraceHeader may be sent. */
@@ -50,10 +46,11 @@ check_system(struct sqs_attributes *system)
     struct sqs_error error = attributes_check(system);
     if (error.fault != FAULT_NONE)
         return error;
-    bool is_known = system->count == 0 ||
-                    (system->count == 1 && system->items[0].text.size <= TRACE_BYTES &&
-                     slice_equal(system->items[0].name, slice_from_text(TRACE)) &&
-                     slice_equal(system->items[0].type, slice_from_text("String")));
+    bool is_known =
+        system->count == 0 ||
+        (system->count == 1 && system->items[0].text.size <= SQS_TRACE_BYTES &&
+         slice_equal(system->items[0].name, slice_from_text(TRACE)) &&
+         slice_equal(system->items[0].type, slice_from_text("String")));
     return is_known ? sqs_no_error()
                     : sqs_refuse(FAULT_PARAMETER,
                                  "The only supported message system attribute is "
@@ -63,14 +60,15 @@ check_system(struct sqs_attributes *system)
 static size_t
 counted_size(const struct sqs_entry *e)
 {
-    return e->body.size + attributes_counted_size(&e->attributes);
+    return e->body.size +
+           attributes_counted_size(e->attributes.items, e->attributes.count);
 }
 
 static struct sqs_error
 check_entry(const struct request_state *a, struct sqs_entry *e)
 {
     if (e->body.size == 0)
-        return sqs_refuse(FAULT_MISSING, "The MessageBody is missing or empty.");
+        return sqs_missing("MessageBody");
     if (!is_message_text(e->body))
         return sqs_refuse(FAULT_CONTENTS, NULL);
     struct sqs_error error = attributes_check(&e->attributes);
@@ -78,15 +76,18 @@ check_entry(const struct request_state *a, struct sqs_entry *e)
         error = check_system(&e->system);
     if (error.fault == FAULT_NONE)
         error = check_ids(a, e);
+    if (error.fault == FAULT_NONE)
+        error = sqs_check_range("DelaySeconds", e->delay, 0, DELAY_MAX);
     if (error.fault != FAULT_NONE)
         return error;
-    if (!sqs_is_in_range(e->delay, 0, DELAY_MAX))
-        return sqs_refuse(FAULT_PARAMETER, "DelaySeconds must be 0 to 900.");
     if (a->is_fifo && e->delay.is_present && e->delay.value != 0)
         return sqs_refuse(FAULT_PARAMETER, "A FIFO queue does not support DelaySeconds "
                                            "per message. Set it on the queue.");
     if (counted_size(e) > SQS_MESSAGE_BYTES)
-        return sqs_refuse(FAULT_PARAMETER, "A message must not exceed 1048576 bytes.");
+        return sqs_refusef(FAULT_PARAMETER,
+                           "The MessageBody and MessageAttributes must not exceed %u "
+                           "bytes, but they have %zu.",
+                           SQS_MESSAGE_BYTES, counted_size(e));
     return sqs_no_error();
 }
 
@@ -98,14 +99,14 @@ check_batch(const struct request_state *a)
     struct sqs_error error = batch_check(a->in);
     if (error.fault != FAULT_NONE || !sqs_action_is_batch(a->in->action))
         return error;
-    for (unsigned i = 0; i < a->in->entry_count; i++) {
-        const struct sqs_entry *e = a->in->entries[i];
-        size += counted_size(e);
-        if (a->is_fifo && e->group.size == 0)
-            return check_ids(a, e);
-    }
-    return size > SQS_MESSAGE_BYTES ? sqs_refuse(FAULT_BATCH_SIZE, NULL)
-                                    : sqs_no_error();
+    for (unsigned i = 0; i < a->in->entry_count; i++)
+        size += counted_size(a->in->entries[i]);
+    if (size <= SQS_MESSAGE_BYTES)
+        return sqs_no_error();
+    return sqs_refusef(
+        FAULT_BATCH_SIZE,
+        "The messages of a batch must not exceed %u bytes in total, but they have %zu.",
+        SQS_MESSAGE_BYTES, size);
 }
 
 /* Returns the body in JSON-escaped form. */
@@ -134,12 +135,13 @@ build_block(struct request_state *a,
         .body_md5 = saved->body_md5,
         .sender = slice_of(a->signer.key->id, a->signer.key->id_size),
         .dedup = e->dedup,
+        .trace = a->trace,
         .count = e->attributes.count,
     };
     hash_md5(&thread_context->hasher, e->body, saved->body_md5);
     bytes_clear(hashed);
     if (e->system.count > 0) {
-        attributes_put(&e->system, hashed);
+        attributes_put(e->system.items, e->system.count, hashed);
         hash_md5(&thread_context->hasher, slice_of(hashed->data, hashed->size),
                  saved->system_md5);
         saved->has_system = true;
@@ -147,7 +149,7 @@ build_block(struct request_state *a,
         bytes_clear(hashed);
     }
     if (e->attributes.count > 0) {
-        attributes_put(&e->attributes, hashed);
+        attributes_put(e->attributes.items, e->attributes.count, hashed);
         stored.attributes = slice_of(hashed->data, hashed->size);
         hash_md5(&thread_context->hasher, stored.attributes, saved->attributes_md5);
         saved->has_attributes = true;
@@ -188,8 +190,8 @@ fill_send(struct request_state *a,
         .key = e->group,
         .attributes =
             slice_of(a->thread_context->block.data, a->thread_context->block.size),
-        .labels = {attributes_label(&e->attributes, "kind"),
-                   attributes_label(&e->attributes, "topic")},
+        .labels = {attributes_label(e->attributes.items, e->attributes.count, "kind"),
+                   attributes_label(e->attributes.items, e->attributes.count, "topic")},
     };
     if (!publish_set_parts(&send->publish, &parts))
         return false;
@@ -202,25 +204,34 @@ fill_send(struct request_state *a,
     return true;
 }
 
+/* A FIFO batch is rejected as a whole if an entry is invalid. Otherwise the later messages of the
+ * entry's group would overtake the corrected message. */
 struct sqs_request_result
 send_request(struct request_state *a)
 {
     struct sqs_error error = check_batch(a);
+    if (error.fault == FAULT_NONE)
+        error = sqs_trace_header(a->x->request, &a->trace);
     if (error.fault != FAULT_NONE)
         return (struct sqs_request_result){error, NULL};
     struct api_request *api_request =
         api_request_new(API_SEND, a->x->conn, a->queue, a->in->entry_count);
+    if (api_request == NULL)
+        return sqs_request_ok(NULL);
+    bool is_atomic = a->is_fifo && sqs_action_is_batch(a->in->action);
     uint8_t count = 0;
-    for (unsigned i = 0; api_request != NULL && i < a->in->entry_count; i++) {
+    api_request->flags = is_atomic ? API_IS_ATOMIC : 0;
+    for (unsigned i = 0; i < a->in->entry_count; i++) {
         struct sqs_entry *e = a->in->entries[i];
         struct saved_entry saved = {.error = check_entry(a, e)};
-        if (saved.error.fault == FAULT_NONE &&
-            !fill_send(a, e, &saved, &api_request->send[count++])) {
+        bool is_valid = saved.error.fault == FAULT_NONE;
+        if (is_valid ? !fill_send(a, e, &saved, &api_request->send[count++])
+                     : is_atomic) {
             rpc_free(&api_request->rpc);
-            return sqs_request_ok(NULL);
+            return is_valid ? sqs_request_ok(NULL)
+                            : (struct sqs_request_result){saved.error, NULL};
         }
         batch_save_entry(a, &saved, e);
     }
-    return api_request == NULL ? sqs_request_ok(NULL)
-                               : batch_request(a, api_request, count);
+    return batch_request(a, api_request, count);
 }

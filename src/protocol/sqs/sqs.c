@@ -109,6 +109,18 @@ sqs_is_in_range(struct sqs_number n, int64_t min, int64_t max)
     return !n.is_present || (n.value >= min && n.value <= max);
 }
 
+struct sqs_error
+sqs_check_range(const char *parameter, struct sqs_number n, int64_t min, int64_t max)
+{
+    if (sqs_is_in_range(n, min, max))
+        return sqs_no_error();
+    if (n.value == SQS_NO_NUMBER)
+        return sqs_refusef(FAULT_PARAMETER, "%s must be an integer from %lld to %lld.",
+                           parameter, (long long)min, (long long)max);
+    return sqs_refusef(FAULT_PARAMETER, "%s must be %lld to %lld, but it is %lld.",
+                       parameter, (long long)min, (long long)max, (long long)n.value);
+}
+
 void
 sqs_put_url(const struct response_state *b, struct slice queue, struct bytes *out)
 {

@@ -121,7 +121,7 @@ START_TEST(truncated_attribute_blocks_are_read_safely)
                                             .type = LITERAL("Binary"),
                                             .base64 = LITERAL("AWI=")}}};
     struct bytes hashed = {0}, block = {0};
-    attributes_put(&set, &hashed);
+    attributes_put(set.items, set.count, &hashed);
     struct sqs_block stored = {.body_md5 = (const uint8_t *)"0123456789abcdef",
                                .sender = LITERAL("id1"),
                                .dedup = LITERAL("d"),
