@@ -160,7 +160,7 @@ put_setting(struct json_writer *w, const char *text, size_t size)
 static int
 put_settings(struct json_writer *w, const char *settings, struct holdfast_error *error)
 {
-    const char *at = settings != NULL ? settings : "";
+    const char *at = settings;
     json_object_begin(w, "settings");
     /* Bounded by the length of the settings. */
     for (at += strspn(at, SPACES); *at != '\0'; at += strspn(at, SPACES)) {
@@ -177,18 +177,19 @@ put_settings(struct json_writer *w, const char *settings, struct holdfast_error 
 
 static int
 make_declaration(const char *noun,
+                 const char *verb,
                  const char *name,
                  const struct holdfast_subscription *s,
                  struct bytes *out,
                  struct holdfast_error *error)
 {
-    const struct holdfast_attribute members[] = {{"name", name},
-                                                 {"topic", s->topic},
-                                                 {"kinds", s->kinds},
-                                                 {"prefix", s->prefix}};
+    const struct holdfast_attribute members[] = {
+        {"name", name},        {"topic", s->topic},   {"kinds", s->kinds},
+        {"prefix", s->prefix}, {"policy", s->policy}, {"policy-scope", s->policy_scope},
+        {"form", s->form}};
     struct json_writer w;
     struct bytes cmd = {0};
-    bytes_printf(&cmd, "%s declare", noun);
+    bytes_printf(&cmd, "%s %s", noun, verb);
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
     json_put_text(&w, "cmd", slice_of(cmd.data, cmd.size));
@@ -201,16 +202,17 @@ make_declaration(const char *noun,
                                members[i].name);
         json_put_string(&w, members[i].name, members[i].value);
     }
-    int code = put_settings(&w, s->settings, error);
+    int code = s->settings != NULL ? put_settings(&w, s->settings, error) : 0;
     json_object_end(&w);
     return code;
 }
 
-/* Declares a queue, a topic or a subscription. For a queue or a topic, only the field
- * `settings` of s is set. */
+/* Declares a queue, a topic or a subscription with the admin command "NOUN VERB". For a
+ * queue or a topic, only the field `settings` of s is set. */
 static int
 declare(struct holdfast *client,
         const char *noun,
+        const char *verb,
         const char *name,
         const struct holdfast_subscription *s,
         struct holdfast_error *error)
@@ -219,10 +221,10 @@ declare(struct holdfast *client,
     struct control c = {.is_sent = false};
     int code = client_check_queue(name != NULL ? name : "", error);
     if (code == 0)
-        code = make_declaration(noun, name, s, &request, error);
+        code = make_declaration(noun, verb, name, s, &request, error);
     c.request = slice_of(request.data, request.size);
     if (code == 0 && execute(client, &c) != 0)
-        code = client_fail(error, c.error.code, "cannot declare the %s %s: %s", noun,
+        code = client_fail(error, c.error.code, "cannot %s the %s %s: %s", verb, noun,
                            name, c.error.reason);
     if (code == 0) {
         client_lock(client);
@@ -247,7 +249,7 @@ holdfast_declare_queue(struct holdfast *client,
                        struct holdfast_error *error)
 {
     const struct holdfast_subscription s = {.settings = settings};
-    return declare(client, "queue", name, &s, error);
+    return declare(client, "queue", "declare", name, &s, error);
 }
 
 int
@@ -257,7 +259,7 @@ holdfast_declare_topic(struct holdfast *client,
                        struct holdfast_error *error)
 {
     const struct holdfast_subscription s = {.settings = settings};
-    return declare(client, "topic", name, &s, error);
+    return declare(client, "topic", "declare", name, &s, error);
 }
 
 int
@@ -268,5 +270,20 @@ holdfast_declare_subscription(struct holdfast *client,
 {
     if (subscription == NULL || subscription->topic == NULL)
         return client_fail(error, HOLDFAST_INVALID, "a subscription requires a topic");
-    return declare(client, "subscription", name, subscription, error);
+    return declare(client, "subscription", "declare", name, subscription, error);
+}
+
+int
+holdfast_bind(struct holdfast *client,
+              const char *queue,
+              const struct holdfast_subscription *subscription,
+              struct holdfast_error *error)
+{
+    if (subscription == NULL || subscription->topic == NULL)
+        return client_fail(error, HOLDFAST_INVALID, "a subscription requires a topic");
+    if (subscription->settings != NULL)
+        return client_fail(error, HOLDFAST_INVALID,
+                           "holdfast_bind() accepts no settings: pass them to "
+                           "holdfast_declare_queue()");
+    return declare(client, "subscription", "bind", queue, subscription, error);
 }

@@ -178,14 +178,26 @@ struct holdfast_subscription {
     const char *kinds;    /* The kinds to receive, separated by commas. Default: all. */
     const char *prefix;   /* The prefix of the subjects to receive. Default: all. */
     const char *settings; /* As for holdfast_declare_queue(). */
+    /* An SNS filter policy as JSON text. It cannot be combined with kinds or prefix. */
+    const char *policy;
+    /* The part of a message that the policy tests: "attributes" (default) or "body". */
+    const char *policy_scope;
+    const char *form; /* The delivery form: "native" (default), "raw" or "sns". */
 };
 
-/* Creates a subscription unless it exists, like holdfast_declare_queue(). Consume from
- * it by its name, as from a queue. */
+/* Creates a queue with a dead-letter queue and subscribes it to a topic, unless the queue
+ * exists. Otherwise it behaves like holdfast_declare_queue(). */
 int holdfast_declare_subscription(struct holdfast *client,
                                   const char *name,
                                   const struct holdfast_subscription *subscription,
                                   struct holdfast_error *error);
+/* Subscribes an existing queue to a topic, unless it is already subscribed. A queue can be
+ * bound to many topics. subscription->settings must be NULL. An existing subscription is
+ * never changed. If its filter or form differs, the library logs a warning. */
+int holdfast_bind(struct holdfast *client,
+                  const char *queue,
+                  const struct holdfast_subscription *subscription,
+                  struct holdfast_error *error);
 
 /* --- Publishing --- */
 

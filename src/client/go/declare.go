@@ -16,7 +16,18 @@ type SubscriptionOptions struct {
 	Kinds    []string // selects messages of these kinds
 	Prefix   string   // selects messages whose subject starts with this path
 	From     string   // starts a new subscription with the archived messages since this time, such as "2h ago"
-	Settings Settings
+	Settings Settings // the settings of the queue, which must be nil for Bind
+
+	Policy      string // an SNS filter policy as JSON text, which cannot be combined with Kinds or Prefix
+	PolicyScope string // the part of a message that Policy tests: "attributes" (default) or "body"
+	Form        string // the delivery form: "native" (default), "raw" or "sns"
+}
+
+func (o SubscriptionOptions) command(cmd, name string) command {
+	return command{
+		Cmd: cmd, Name: name, Settings: o.Settings, Topic: o.Topic, Kinds: strings.Join(o.Kinds, ","), Prefix: o.Prefix,
+		From: o.From, Policy: o.Policy, PolicyScope: o.PolicyScope, Form: o.Form,
+	}
 }
 
 // A command is a request on the control connection.
@@ -28,6 +39,10 @@ type command struct {
 	Kinds    string   `json:"kinds,omitempty"`
 	Prefix   string   `json:"prefix,omitempty"`
 	From     string   `json:"from,omitempty"`
+
+	Policy      string `json:"policy,omitempty"`
+	PolicyScope string `json:"policy-scope,omitempty"`
+	Form        string `json:"form,omitempty"`
 }
 
 // DeclareQueue creates the queue if it does not exist, which requires the admin permission. An existing queue is never
@@ -47,16 +62,19 @@ func (c *Client) DeclareTopic(ctx context.Context, name string, settings Setting
 	return c.Topic(name), nil
 }
 
-// DeclareSubscription creates the subscription if it does not exist, in the same way as [Client.DeclareQueue].
+// DeclareSubscription creates a queue with a dead-letter queue and subscribes it to a topic, unless the queue exists.
+// Otherwise it behaves like [Client.DeclareQueue].
 func (c *Client) DeclareSubscription(ctx context.Context, name string, options SubscriptionOptions) (*Queue, error) {
-	err := c.declare(ctx, command{
-		Cmd: "subscription declare", Name: name, Settings: options.Settings,
-		Topic: options.Topic, Kinds: strings.Join(options.Kinds, ","), Prefix: options.Prefix, From: options.From,
-	})
-	if err != nil {
+	if err := c.declare(ctx, options.command("subscription declare", name)); err != nil {
 		return nil, err
 	}
 	return c.Queue(name), nil
+}
+
+// Bind subscribes an existing queue to a topic, unless it is already subscribed. A queue can be bound to many topics.
+// An existing subscription is never changed. If its filter or form differs, the library logs a warning.
+func (c *Client) Bind(ctx context.Context, queue string, options SubscriptionOptions) error {
+	return c.declare(ctx, options.command("subscription bind", queue))
 }
 
 func (c *Client) declare(ctx context.Context, request command) error {

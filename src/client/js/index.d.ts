@@ -69,8 +69,13 @@ export interface Client {
   declareQueue<T = any>(name: string, settings?: Settings): Promise<Queue<T>>;
   /** Creates the topic if it does not exist, in the same way as declareQueue(). */
   declareTopic<T = any>(name: string, settings?: Settings): Promise<Topic<T>>;
-  /** Creates the subscription if it does not exist, in the same way as declareQueue(). */
+  /** Creates a queue with a dead-letter queue and subscribes it to a topic, unless the queue exists. */
   declareSubscription<T = any>(name: string, options: SubscriptionOptions): Promise<Queue<T>>;
+  /**
+   * Subscribes an existing queue to a topic, unless it is already subscribed. A queue can be bound to many topics.
+   * An existing subscription is never changed. If its filter or form differs, the library logs a warning.
+   */
+  bind(queue: string, options: BindOptions): Promise<void>;
   /**
    * Stops all consumers as Consumer.stop() does, waits for pending publishes, and closes the connections. Handlers may
    * still publish while they finish. Fails with Code.TIMEOUT if something is unconfirmed after `closeTimeout`.
@@ -97,7 +102,7 @@ export interface Settings {
   [setting: string]: unknown;
 }
 
-export interface SubscriptionOptions extends Settings {
+export interface BindOptions {
   /** The name of the topic. */
   topic: string;
   /** Selects messages of these kinds. The default is all kinds. */
@@ -106,7 +111,15 @@ export interface SubscriptionOptions extends Settings {
   prefix?: string;
   /** Starts a new subscription with the archived messages since this time, such as "2h ago". */
   from?: string;
+  /** An SNS filter policy. It cannot be combined with `kinds` or `prefix`. */
+  policy?: object | string;
+  /** The part of a message that `policy` tests. The default is "attributes". */
+  policyScope?: "attributes" | "body";
+  /** The delivery form. The default is "native". */
+  form?: "native" | "raw" | "sns";
 }
+
+export interface SubscriptionOptions extends BindOptions, Settings {}
 
 /** A string is sent as text and a Uint8Array as binary data. Any other value is sent as JSON. */
 export type Body<T> = T | string | Uint8Array;

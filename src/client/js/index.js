@@ -112,10 +112,15 @@ class Client {
     return this.#declare(this.topic(name), "topic", settings);
   }
 
-  async declareSubscription(name, { topic, kinds, prefix, from, ...settings } = {}) {
-    check(typeof topic === "string", "declareSubscription requires the option topic, which is the name of a topic");
-    const fields = { topic, kinds: kinds && String(kinds), prefix, from };
+  async declareSubscription(name, options = {}) {
+    const { fields, settings } = splitSubscription("declareSubscription", options);
     return this.#declare(this.queue(name), "subscription", settings, fields);
+  }
+
+  async bind(queue, options = {}) {
+    const { fields, settings } = splitSubscription("bind", options);
+    check(Object.keys(settings).length === 0, `bind has no option ${Object.keys(settings)[0]}`);
+    await this.#declare(this.queue(queue), "subscription", settings, { cmd: "subscription bind", ...fields });
   }
 
   close() {
@@ -190,4 +195,12 @@ class Queue extends Destination {
   async consumeBatch(handler, options = {}) {
     return this.#connections.consume(this.name, readConsumeOptions(handler, options, true));
   }
+}
+
+/** Separates the options of a subscription into the fields of the admin command and the settings of the queue. */
+function splitSubscription(method, { topic, kinds, prefix, from, policy, policyScope, form, ...settings }) {
+  check(typeof topic === "string", `${method} requires the option topic, which is the name of a topic`);
+  const text = typeof policy === "object" ? JSON.stringify(policy) : policy;
+  const fields = { topic, kinds: kinds && String(kinds), prefix, from, policy: text, "policy-scope": policyScope, form };
+  return { fields, settings };
 }

@@ -129,8 +129,8 @@ declare(struct holdfast_error *error)
 {
     const char *what = option("what") != NULL ? option("what") : "queue";
     char *settings = option("settings");
-    const struct holdfast_subscription s = {.topic = option("topic"),
-                                            .settings = settings};
+    const struct holdfast_subscription s = {
+        .topic = option("topic"), .policy = option("policy"), .settings = settings};
     int code;
     if (settings != NULL)
         settings[strcspn(settings, ":")] = '=';
@@ -138,6 +138,8 @@ declare(struct holdfast_error *error)
         code = holdfast_declare_queue(client, queues[0], settings, error);
     else if (strcmp(what, "topic") == 0)
         code = holdfast_declare_topic(client, queues[0], settings, error);
+    else if (strcmp(what, "binding") == 0)
+        code = holdfast_bind(client, queues[0], &s, error);
     else
         code = holdfast_declare_subscription(client, queues[0], &s, error);
     if (code == 0)

@@ -64,6 +64,8 @@ func declare(ctx context.Context, client *holdfast.Client) (err error) {
 	case "subscription":
 		options := holdfast.SubscriptionOptions{Topic: args["topic"], Settings: settings}
 		_, err = client.DeclareSubscription(ctx, args["queue"], options)
+	case "binding":
+		err = client.Bind(ctx, args["queue"], holdfast.SubscriptionOptions{Topic: args["topic"], Policy: args["policy"]})
 	default:
 		_, err = client.DeclareQueue(ctx, args["queue"], settings)
 	}

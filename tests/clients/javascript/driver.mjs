@@ -28,6 +28,7 @@ async function declare(client) {
   const settings = name ? { [name]: Number(value) } : {};
   if (args.what === "topic") await client.declareTopic(args.queue, settings);
   else if (args.what === "subscription") await client.declareSubscription(args.queue, { topic: args.topic, ...settings });
+  else if (args.what === "binding") await client.bind(args.queue, { topic: args.topic, policy: JSON.parse(args.policy) });
   else await client.declareQueue(args.queue, settings);
   emit("declared");
 }

@@ -51,6 +51,8 @@ def declare(client: holdfast.Client) -> None:
     settings = {name: int(value) for name, value in [args["settings"].split(":")]} if "settings" in args else {}
     if args.get("what") == "subscription":
         client.declare_subscription(names[0], settings, topic=args["topic"])
+    elif args.get("what") == "binding":
+        client.bind(names[0], topic=args["topic"], policy=json.loads(args["policy"]))
     elif args.get("what") == "topic":
         client.declare_topic(names[0], settings)
     else:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Self, Unpack
 
 from . import _control
+from ._connection import to_json
 from ._consumer import ConsumerOptions, Dispatcher
 from ._control import Setting
 from ._errors import Code, HoldfastError, UsageError, check
@@ -219,6 +220,37 @@ class AsyncClient:
         all_settings = {**(settings or {}), **more_settings}
         await _control.declare(self._open_cluster(), "subscription", name, all_settings, **fields)
         return self.queue(name)
+
+    async def bind(
+        self,
+        queue: str,
+        /,
+        *,
+        topic: str,
+        kinds: str | Sequence[str] = (),
+        prefix: str | None = None,
+        policy: Mapping[str, Any] | str | None = None,
+        policy_scope: str | None = None,
+        form: str | None = None,
+    ) -> None:
+        """Subscribes an existing queue to a topic, unless it is already subscribed. A queue can have many topics.
+
+        The filter is either kinds and prefix, or an SNS filter policy. policy_scope is "attributes" (default) or
+        "body", and form is "native" (default), "raw" or "sns". An existing subscription is never changed.
+        """
+        await _control.declare(
+            self._open_cluster(),
+            "subscription",
+            queue,
+            {},
+            cmd="subscription bind",
+            topic=topic,
+            kinds=kinds if isinstance(kinds, str) else ",".join(kinds),
+            prefix=prefix,
+            policy=to_json(dict(policy)) if isinstance(policy, Mapping) else policy,
+            policy_scope=policy_scope,
+            form=form,
+        )
 
     async def run(self, *, handle_signals: bool = True) -> None:
         """Waits for SIGINT, SIGTERM, stop() or the failure of a consumer, and then closes the client.

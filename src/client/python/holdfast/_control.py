@@ -63,12 +63,15 @@ async def request(cluster: Cluster, action: str, frame: Frame | None = None) -> 
 
 
 async def declare(cluster: Cluster, kind: str, name: str, settings: Mapping[str, Setting], **fields: object) -> None:
-    """Creates the object if it is missing, and logs a warning if an existing object differs from the request."""
+    """Creates the object if it is missing, and logs a warning if an existing object differs from the request.
+
+    The fields are added to the request. A field "cmd" replaces the command "KIND declare".
+    """
     frame = {
         "cmd": f"{kind} declare",
         "name": name,
         "settings": {setting.replace("_", "-"): value for setting, value in settings.items()},
-        **{field: value for field, value in fields.items() if value},
+        **{field.replace("_", "-"): value for field, value in fields.items() if value},
     }
     result = await request(cluster, f"declare the {kind} {name!r}", frame)
     cluster.declared_at[name] = time.monotonic()

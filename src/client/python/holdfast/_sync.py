@@ -233,6 +233,29 @@ class Client:
         )
         return self.queue(name)
 
+    def bind(
+        self,
+        queue: str,
+        /,
+        *,
+        topic: str,
+        kinds: str | Sequence[str] = (),
+        prefix: str | None = None,
+        policy: Mapping[str, Any] | str | None = None,
+        policy_scope: str | None = None,
+        form: str | None = None,
+    ) -> None:
+        """Subscribes an existing queue to a topic, unless it is already subscribed. A queue can have many topics.
+
+        The filter is either kinds and prefix, or an SNS filter policy. policy_scope is "attributes" (default) or
+        "body", and form is "native" (default), "raw" or "sns". An existing subscription is never changed.
+        """
+        self._call(
+            lambda client: client.bind(
+                queue, topic=topic, kinds=kinds, prefix=prefix, policy=policy, policy_scope=policy_scope, form=form
+            )
+        )
+
     def run(self, *, handle_signals: bool = True) -> None:
         """Blocks until SIGINT, SIGTERM, stop() or the failure of a consumer, and then closes the client.
 
