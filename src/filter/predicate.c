@@ -1,73 +1,55 @@
-/* Implements predicates for the label language. */
+/* Selects the compiler for a filter language, and manages compiled predicates. The
+ * matcher is in match.c. */
 #include "filter/predicate.h"
 
-#include "base/limits.h"
 #include "base/mem.h"
+#include "filter/form.h"
 
-#include <stdio.h>
 #include <string.h>
 
-struct predicate {
-    uint32_t refs;
-    enum filter_language language;
-    size_t size;
-    uint8_t text[];
-};
-
-void
-filter_labels_put(struct slice kinds, struct slice prefix, struct bytes *out)
-{
-    bytes_put_slice(out, kinds);
-    bytes_put_u8(out, ' ');
-    bytes_put_slice(out, prefix);
-}
-
-/* Returns the text before the first separator, and advances rest past the separator. */
-static struct slice
-take_until(struct slice *rest, char separator)
-{
-    struct slice all = *rest;
-    const uint8_t *at = all.size == 0 ? NULL : memchr(all.data, separator, all.size);
-    if (at == NULL) {
-        *rest = slice_from_text("");
-        return all;
-    }
-    *rest = slice_of(at + 1, (size_t)(slice_end(all) - at - 1));
-    return slice_of(all.data, (size_t)(at - all.data));
-}
-
-void
-filter_labels_split(struct slice text,
-                    struct slice *ret_kinds,
-                    struct slice *ret_prefix)
-{
-    *ret_kinds = take_until(&text, ' ');
-    *ret_prefix = text;
-}
-
 static bool
-is_label(struct slice label, size_t max_bytes)
+compile(struct builder *b, enum filter_language language, struct slice text)
 {
-    for (size_t i = 0; i < label.size; i++)
-        if (label.data[i] <= ' ' || label.data[i] > '~' ||
-            strchr(",\"\\", label.data[i]))
-            return false;
-    return label.size <= max_bytes;
+    switch (language) {
+    case FILTER_NONE:
+        return text.size == 0 || builder_fail(b, "the filter has no language");
+    case FILTER_LABELS:
+        return labels_compile(b, text);
+    case FILTER_SNS_ATTRIBUTES:
+        return sns_policy_compile(b, SOURCE_ATTRIBUTES, text);
+    case FILTER_SNS_BODY:
+        return sns_policy_compile(b, SOURCE_BODY, text);
+    case FILTER_LANGUAGE_COUNT:
+        break;
+    }
+    return builder_fail(b, "the filter language %u is unknown", (unsigned)language);
 }
 
-static bool
-are_labels(struct slice text)
+static uint8_t *
+append(uint8_t *at, const void *data, size_t size)
 {
-    struct slice kinds = take_until(&text, ' ');
-    if (kinds.size > LIMIT_KINDS_BYTES ||
-        (kinds.size > 0 && kinds.data[kinds.size - 1] == ','))
-        return false;
-    while (kinds.size > 0) {
-        struct slice kind = take_until(&kinds, ',');
-        if (kind.size == 0 || !is_label(kind, LIMIT_KIND_BYTES))
-            return false;
-    }
-    return is_label(text, LIMIT_PATH_BYTES);
+    return size == 0 ? at : mempcpy(at, data, size);
+}
+
+/* Copies the nodes and texts of b, and the source text, into one allocation. */
+static struct predicate *
+finish(struct builder *b, enum filter_language language, struct slice source)
+{
+    const struct form_node *root = builder_node(b, 0);
+    /* The root is an OP_AND. If it has only one child, that child can replace it. */
+    if (root->count > 1 && root[1].count == root->count - 1)
+        root++;
+    size_t nodes_size = root->count * sizeof *root;
+    struct predicate *p =
+        mem_alloc(sizeof *p + nodes_size + b->texts.size + source.size);
+    p->refs = 1;
+    p->texts_size = (uint32_t)b->texts.size;
+    p->source_size = (uint32_t)source.size;
+    p->language = language;
+    uint8_t *at = append((uint8_t *)p->nodes, root, nodes_size);
+    at = append(at, b->texts.data, b->texts.size);
+    (void)append(at, source.data, source.size);
+    return p;
 }
 
 struct predicate *
@@ -75,17 +57,17 @@ predicate_compile(enum filter_language language,
                   struct slice text,
                   struct filter_error *ret_error)
 {
-    if (language == FILTER_LABELS ? !are_labels(text)
-                                  : language != FILTER_NONE || text.size > 0) {
-        if (ret_error != NULL)
-            (void)snprintf(ret_error->text, sizeof ret_error->text,
-                           "the filter is not a valid list of kinds and a prefix");
-        return NULL;
+    struct builder b = {0};
+    struct predicate *p = NULL;
+    size_t root = builder_add(&b, OP_AND);
+    if (compile(&b, language, text)) {
+        builder_close(&b, root);
+        p = finish(&b, language, text);
+    } else if (ret_error != NULL) {
+        *ret_error = b.error;
     }
-    struct predicate *p = mem_alloc(sizeof *p + text.size);
-    *p = (struct predicate){1, language, text.size};
-    if (text.size > 0)
-        memcpy(p->text, text.data, text.size);
+    bytes_fini(&b.nodes);
+    bytes_fini(&b.texts);
     return p;
 }
 
@@ -113,31 +95,21 @@ predicate_language(const struct predicate *p)
 struct slice
 predicate_text(const struct predicate *p)
 {
-    return p == NULL ? slice_from_text("") : slice_of(p->text, p->size);
+    return p == NULL ? slice_from_text("")
+                     : slice_of(form_texts(p) + p->texts_size, p->source_size);
 }
 
 size_t
 predicate_size_bytes(const struct predicate *p)
 {
-    return p == NULL ? 0 : sizeof *p + p->size;
+    if (p == NULL)
+        return 0;
+    return sizeof *p + p->nodes[0].count * sizeof p->nodes[0] + p->texts_size +
+           p->source_size;
 }
 
 bool
 predicate_is_empty(const struct predicate *p)
 {
-    return p == NULL || p->size == 0 || (p->size == 1 && p->text[0] == ' ');
-}
-
-bool
-predicate_matches(const struct predicate *p, struct message_view *view)
-{
-    struct slice kinds, prefix, subject = view->source.subject;
-    filter_labels_split(predicate_text(p), &kinds, &prefix);
-    if (prefix.size > subject.size ||
-        !slice_equal(prefix, slice_of(subject.data, prefix.size)))
-        return false;
-    bool is_found = kinds.size == 0;
-    while (kinds.size > 0 && !is_found)
-        is_found = slice_equal(take_until(&kinds, ','), view->source.kind);
-    return is_found;
+    return p == NULL || (p->nodes[0].op == OP_AND && p->nodes[0].count == 1);
 }

@@ -64,7 +64,7 @@ bool predicate_is_empty(const struct predicate *p);
  * If the work limit of the view is reached before the result is known, the function
  * sets view->is_exhausted and returns true. A caller that can reject the message should
  * then do so. Any other caller delivers the message, so that it is not lost. */
-bool predicate_matches(const struct predicate *p, struct message_view *view);
+bool predicate_matches(const struct predicate *p, struct filter_view *view);
 
 /* Appends the text of a FILTER_LABELS filter to out. */
 void filter_labels_put(struct slice kinds, struct slice prefix, struct bytes *out);

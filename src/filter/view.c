@@ -1,14 +1,21 @@
-/* Implements the view of a message. */
+/* Implements the view of a message. match.c creates its tables when it needs them. */
 #include "filter/view.h"
 
+#include "filter/fields.h"
+
 void
-message_view_init(struct message_view *view, struct message_source source)
+filter_view_init(struct filter_view *view, struct message_source source)
 {
-    *view = (struct message_view){.source = source};
+    size_t size = source.body.size + source.attributes.size;
+    *view = (struct filter_view){
+        .source = source,
+        .steps_left = VIEW_STEPS + VIEW_STEPS_PER_BYTE * (int64_t)size,
+    };
 }
 
 void
-message_view_fini(struct message_view *view)
+filter_view_fini(struct filter_view *view)
 {
-    view->decoded = NULL;
+    fields_free(view->attributes);
+    fields_free(view->body);
 }

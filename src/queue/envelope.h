@@ -16,6 +16,7 @@
 
 #include "base/blob.h"
 #include "base/limits.h"
+#include "encoding/label.h"
 #include "queue/message_fields.h"
 
 #define ENVELOPE_HEADER_BYTES 9
@@ -46,20 +47,6 @@ struct envelope {
     struct uuid
         publish_id; /* The id that the publisher received. Valid if `topic` is set. */
 };
-
-/* Returns true if the label has at most max_bytes of printable ASCII without space,
- * comma, double quote or backslash. Such a label needs no JSON escaping and can be part
- * of a comma-separated list. */
-static inline bool
-label_is_valid(struct slice label, size_t max_bytes)
-{
-    for (size_t i = 0; i < label.size; i++) {
-        uint8_t c = label.data[i];
-        if (c <= ' ' || c > '~' || c == ',' || c == '"' || c == '\\')
-            return false;
-    }
-    return label.size <= max_bytes;
-}
 
 static inline bool
 labels_are_valid(const struct labels *labels)

@@ -1,0 +1,90 @@
+/* A hash table of the decoded attributes or JSON body of one message, and the accounting
+ * of the work limit. It is private to src/filter.
+ *
+ * The table maps the name of a field to the field's scalar values. In a body, the name
+ * is the path of keys joined by periods. Arrays do not appear in a path, so a field has
+ * the values of all array elements on its path. An entry stores only its last key and a
+ * link to its parent, which keeps the table proportional to the size of the message.
+ *
+ * The bodies {"a":{"b":1}} and {"a.b":1} both have the field "a.b". A body that uses
+ * both notations has several entries with that name, and a lookup must visit them
+ * all. */
+#ifndef HF_FILTER_FIELDS_H
+#define HF_FILTER_FIELDS_H
+
+#include "filter/view.h"
+
+/* The index that ends a list of entries or values. */
+#define FIELDS_NONE UINT32_MAX
+/* The number of bytes that one step of the work limit may compare or search. */
+#define STEP_BYTES  32
+
+enum value_type { VALUE_NULL, VALUE_FALSE, VALUE_TRUE, VALUE_NUMBER, VALUE_TEXT };
+
+struct value {
+    enum value_type type;
+    uint32_t next; /* The index of another value of the same entry. */
+    union {
+        double number;
+        struct slice text;
+    };
+};
+
+struct field {
+    const uint8_t *key;
+    uint32_t key_size;
+    uint32_t parent; /* The index of the entry for the enclosing object. */
+    uint32_t hash;   /* The fields_hash() of the complete name. */
+    uint32_t next;   /* The index of another entry in the same bucket. */
+    uint32_t first_value;
+};
+
+struct field_table {
+    struct field *entries;
+    uint32_t entry_count;
+    uint32_t *buckets;
+    unsigned
+        bucket_bits; /* There are 2^bucket_bits buckets, and space for as many entries. */
+    struct value *values;
+    uint32_t value_count;
+    uint32_t value_capacity;
+    /* False if the body is not a JSON object, or if the message has no attributes. No
+     * condition then matches, not even a test for the absence of a field. */
+    bool is_usable;
+    struct bytes body; /* The body, if it had to be unescaped, decoded or joined. */
+    /* The unescaped JSON strings. The buffer is allocated once, with enough space for
+     * all strings, so that slices of it stay valid. */
+    struct bytes strings;
+};
+
+/* Charges steps to the work limit of the view. Returns false and sets is_exhausted if
+ * the limit is reached. */
+static inline bool
+view_spend(struct filter_view *view, size_t steps)
+{
+    view->steps_left -= (int64_t)steps;
+    if (view->steps_left >= 0)
+        return true;
+    view->is_exhausted = true;
+    return false;
+}
+
+/* Returns a new table with the attributes of the view's message. The table is
+ * incomplete if the view is exhausted afterwards. */
+struct field_table *fields_of_attributes(struct filter_view *view);
+/* Returns a new table like fields_of_attributes(), but for the JSON body. */
+struct field_table *fields_of_body(struct filter_view *view);
+/* Frees a table. Accepts NULL. */
+void fields_free(struct field_table *f);
+
+/* Returns the hash of a field's name. */
+uint32_t fields_hash(struct slice name);
+
+/* Returns the index of the bucket for a hash. */
+static inline size_t
+fields_bucket(const struct field_table *f, uint32_t hash)
+{
+    return (uint32_t)(hash * 2654435761u) >> (32 - f->bucket_bits);
+}
+
+#endif

@@ -1,0 +1,119 @@
+/* Defines the predicate form, to which every filter language compiles. It is private to
+ * src/filter.
+ *
+ * A predicate is an expression tree. Its nodes are stored in one array in prefix order,
+ * so the first child of a node directly follows the node. The matcher evaluates the
+ * tree with the three-valued logic of SQL.
+ *
+ * A field is a label, an attribute or a path in a JSON body. A field can have several
+ * values, because attributes and bodies can contain arrays. An OP_FIELD node selects a
+ * field, and the nodes below it test one value of that field at a time.
+ *
+ * To add a language, write a compiler that calls the builder below, and add any missing
+ * operations to enum op and to match.c. */
+#ifndef HF_FILTER_FORM_H
+#define HF_FILTER_FORM_H
+
+#include "filter/predicate.h"
+
+#define FORM_NODES 4096 /* The maximum number of nodes in a predicate. */
+
+enum op {
+    OP_AND, /* True if all children are true, and so also if there are none. */
+    OP_OR,  /* True if any child is true. */
+    OP_NOR, /* True if all children are false. */
+    /* True if any child is true for any value of the field that `source` and `text`
+     * select. */
+    OP_FIELD,
+
+    /* The remaining operations test one value, and occur only below an OP_FIELD. A test
+     * for one type is false for values of other types. */
+    OP_IS_NULL,
+    OP_IS_FALSE,
+    OP_IS_TRUE,
+    OP_EQUAL, /* This and the next four operations compare the value with `number`. */
+    OP_LESS,
+    OP_LESS_OR_EQUAL,
+    OP_GREATER,
+    OP_GREATER_OR_EQUAL,
+    OP_TEXT, /* This and the next three operations compare the value with `text`. */
+    OP_TEXT_ANY_CASE,
+    OP_PREFIX,
+    OP_SUFFIX,
+    /* Has two or more OP_TEXT children. True if the value consists of their texts in
+     * order, with any text between them. */
+    OP_WILDCARD,
+    /* True if the value is an IP address whose first `prefix_bits` bits equal those of
+     * the binary address in `text`. */
+    OP_NETWORK,
+};
+
+/* The part of a message that contains a field. */
+enum source { SOURCE_KIND, SOURCE_SUBJECT, SOURCE_ATTRIBUTES, SOURCE_BODY };
+
+struct form_node {
+    uint8_t op;     /* An enum op. */
+    uint8_t source; /* For OP_FIELD, an enum source. */
+    /* For OP_FIELD, makes the node true also if the field has no value. */
+    bool accepts_absence;
+    uint8_t prefix_bits;
+    uint32_t count; /* The number of nodes in the subtree, including this node. */
+    uint32_t hash;  /* For OP_FIELD, the fields_hash() of the text. */
+    union {
+        double number;
+        struct {
+            uint32_t offset; /* The position in the texts of the predicate. */
+            uint32_t size;
+        } text;
+    };
+};
+
+/* One allocation holds the nodes, then their texts, and then the source text. Matching
+ * a small predicate therefore reads only a few cache lines. */
+struct predicate {
+    uint32_t refs;
+    uint32_t texts_size;
+    uint32_t source_size;
+    enum filter_language language;
+    struct form_node nodes[]; /* The first node is the root. */
+};
+
+/* Returns the address to which the text offsets of the nodes refer. */
+static inline const uint8_t *
+form_texts(const struct predicate *p)
+{
+    return (const uint8_t *)(p->nodes + p->nodes[0].count);
+}
+
+/* Collects the nodes of a predicate. A zeroed struct is an empty builder. */
+struct builder {
+    struct bytes nodes;
+    struct bytes texts;
+    struct filter_error error;
+};
+
+/* Returns the number of nodes that have been added. A compiler must fail when this
+ * exceeds FORM_NODES. */
+size_t builder_count(const struct builder *b);
+/* Appends a node without children and returns its index. */
+size_t builder_add(struct builder *b, enum op op);
+/* Appends a node with a copy of text and returns its index. */
+size_t builder_add_text(struct builder *b, enum op op, struct slice text);
+/* Appends an OP_FIELD node with a copy of name and returns its index. */
+size_t builder_add_field(struct builder *b, enum source source, struct slice name);
+/* Returns the node at index. The pointer is valid until another node is added. */
+struct form_node *builder_node(struct builder *b, size_t index);
+/* Makes all nodes that were added after the node at index its descendants. */
+void builder_close(struct builder *b, size_t index);
+/* Stores the reason why the filter is invalid, and returns false. */
+bool builder_fail(struct builder *b, const char *format, ...) PRINTF_LIKE(2, 3);
+
+/* Adds the conditions of a FILTER_LABELS text to b, as nodes that must all be true.
+ * Returns false and sets b->error if the text is invalid. */
+bool labels_compile(struct builder *b, struct slice text) MUST_USE;
+/* Compiles an SNS filter policy like labels_compile(). source is SOURCE_ATTRIBUTES or
+ * SOURCE_BODY. */
+bool
+sns_policy_compile(struct builder *b, enum source source, struct slice text) MUST_USE;
+
+#endif
