@@ -67,20 +67,52 @@ command_noun_kind(const struct command *command)
     return KIND_QUEUE;
 }
 
+const char *
+command_stored_name(enum queue_kind kind,
+                    const char *name,
+                    char buffer[STORED_NAME_BYTES + 1])
+{
+    if (kind != KIND_TOPIC)
+        return name;
+    (void)snprintf(
+        buffer, STORED_NAME_BYTES + 1, TOPIC_NAME_PREFIX "%s",
+        strlen(name_plain_text(name)) <= TOPIC_NAME_BYTES ? name_plain_text(name) : "");
+    return buffer;
+}
+
+const struct queue *
+command_lookup(const struct command *command, const char *name)
+{
+    const struct queue *q = state_queue_or_topic(replica_state(command->node->replica),
+                                                 slice_from_text(name));
+    bool is_exact = q != NULL && strcmp(q->name, name) == 0;
+    return is_exact || (q != NULL && caller_has(command, ACCESS_ANY, q->name)) ? q
+                                                                               : NULL;
+}
+
 const struct queue *
 command_find(struct command *command, enum queue_kind kind, const char *name)
 {
-    const struct queue *q = state_queue_by_name(replica_state(command->node->replica),
-                                                slice_from_text(name));
+    const struct state *s = replica_state(command->node->replica);
+    char buffer[STORED_NAME_BYTES + 1];
+    const char *stored = command_stored_name(kind, name, buffer);
+    const struct queue *q = command_lookup(command, stored);
+    if (q != NULL)
+        stored = q->name;
     if (command->queue_permissions != 0 &&
-        !caller_require(command, command->queue_permissions, name))
+        !caller_require(command, command->queue_permissions, stored))
         return NULL;
     bool is_seen =
         command->queue_permissions != 0 || (q != NULL && caller_may_see(command, q));
-    if (!is_seen && !caller_require(command, ACCESS_TO_SEE, name))
+    if (!is_seen && !caller_require(command, ACCESS_TO_SEE, stored))
         return NULL;
     if (q != NULL && (kind == KIND_QUEUE || kind == command_kind_of(command, q)))
         return q;
+    if (kind == KIND_TOPIC) {
+        q = state_queue_by_name(s, slice_from_text(name));
+        if (q != NULL && !caller_may_see(command, q))
+            q = NULL;
+    }
     unsigned code = kind == KIND_TOPIC          ? FAILURE_NO_TOPIC
                     : kind == KIND_SUBSCRIPTION ? FAILURE_NO_SUBSCRIPTION
                                                 : FAILURE_NO_QUEUE;
@@ -194,7 +226,8 @@ command_login_name(const char *queue,
 {
     const char *name = command_role_name(role);
     (void)snprintf(ret_name, LIMIT_USERNAME_BYTES + 1, "%.*s-%s",
-                   (int)(LIMIT_USERNAME_BYTES - 1 - strlen(name)), queue, name);
+                   (int)(LIMIT_USERNAME_BYTES - 1 - strlen(name)),
+                   name_plain_text(queue), name);
 }
 
 bool

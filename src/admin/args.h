@@ -6,7 +6,7 @@
 #include "admin/registry.h"
 #include "base/json.h"
 
-/* The kinds of object that share the namespace of queues. */
+/* The kinds of object that are stored as a struct queue. */
 enum queue_kind {
     KIND_QUEUE,
     KIND_TOPIC,
@@ -31,9 +31,17 @@ enum queue_kind command_noun_kind(const struct command *command);
 /* Looks up a queue, topic or subscription by name and kind. KIND_QUEUE matches every
  * kind. The caller must have one of the permissions in command->queue_permissions on
  * the object. If that mask is 0, permission to see the object is enough. On failure,
- * sends an error reply, frees the command and returns NULL. */
+ * sends an error reply, frees the command and returns NULL.
+ *
+ * With KIND_QUEUE, the function also finds a topic by its stored name, or by its plain name if no queue has that name. */
 const struct queue *
 command_find(struct command *command, enum queue_kind kind, const char *name) MUST_USE;
+/* Returns the stored name (base/topic_name.h) of the object with this kind and name. The result points to `name` or `buffer`. A topic name that is too long yields a stored name that no topic can have. */
+const char *command_stored_name(enum queue_kind kind,
+                                const char *name,
+                                char buffer[STORED_NAME_BYTES + 1]);
+/* Works like state_queue_or_topic(), but finds a topic by its plain name only if the caller has a permission on that topic. An error message therefore cannot reveal the topic. */
+const struct queue *command_lookup(const struct command *command, const char *name);
 /* Sends the command's reply once all changes proposed so far are committed, so that the
  * reply is never stale. Takes ownership of the command. */
 void command_reply(struct command *command);

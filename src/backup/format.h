@@ -13,11 +13,12 @@
 
 #include "base/bytes.h"
 #include "base/limits.h"
+#include "base/topic_name.h"
 
 #define BACKUP_HEADER_BYTES  512
 #define BACKUP_END_BYTES     64
 /* Includes the terminating NUL. */
-#define BACKUP_QUEUE_BYTES   (LIMIT_QUEUE_NAME_BYTES + 1)
+#define BACKUP_QUEUE_BYTES   (STORED_NAME_BYTES + 1)
 #define BACKUP_VERSION_BYTES 32
 #define BACKUP_REASON_BYTES  160
 

@@ -162,7 +162,7 @@ backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
     struct state *s = l->state;
     if (o->queue == NULL)
         return EXIT_DONE;
-    const struct queue *kept = state_queue_by_name(s, slice_from_text(o->queue));
+    const struct queue *kept = state_queue_or_topic(s, slice_from_text(o->queue));
     if (kept == NULL)
         return backup_fail(o, EXIT_NOT_FOUND, "%s: the backup has no queue '%s'",
                            backup_name(o), o->queue);
@@ -183,7 +183,7 @@ backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
         state_apply_record(s, &record, s->timestamp_ms);
     }
     memset(l->info.queue, 0, sizeof l->info.queue);
-    (void)snprintf(l->info.queue, sizeof l->info.queue, "%s", o->queue);
+    (void)snprintf(l->info.queue, sizeof l->info.queue, "%s", kept->name);
     return EXIT_DONE;
 }
 

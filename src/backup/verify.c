@@ -40,7 +40,8 @@ print_text(const struct backup_options *o, const struct loaded_backup *l)
     LIST_FOREACH (node, &l->state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->topic != NULL) {
-            (void)printf("topic %-24s %10llu of %llu archive bytes included\n", q->name,
+            (void)printf("topic %-24s %10llu of %llu archive bytes included\n",
+                         name_plain_text(q->name),
                          (unsigned long long)backup_archive_bytes(l, q),
                          (unsigned long long)topic_archive_bytes(q->topic));
             continue;

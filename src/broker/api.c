@@ -53,7 +53,7 @@ may_browse(const struct broker *b,
 unsigned
 api_authorize(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    if (!authz_allow_api(b, request))
+    if (!authz_allow_api(b, q, request))
         return FAILURE_DENIED;
     if (!access_denies(b->state, q, &request->verdict))
         return 0;
@@ -63,11 +63,21 @@ api_authorize(struct broker *b, const struct queue *q, struct api_request *reque
     return 0;
 }
 
+/* Returns the queue or topic that the request names, or NULL. Operations on queues never find a topic. An operation on
+ * messages finds a topic by its plain name only if no queue has that name. */
+static const struct queue *
+api_target(const struct broker *b, const struct api_request *request)
+{
+    struct slice name = slice_of(request->queue, request->queue_size);
+    if (request->operation < API_QUEUE_CREATE)
+        return state_queue_or_topic(b->state, name);
+    return name_is_topic(name) ? NULL : state_queue_by_name(b->state, name);
+}
+
 void
 api_handle(struct broker *b, struct api_request *request)
 {
-    const struct queue *q =
-        state_queue_by_name(b->state, slice_of(request->queue, request->queue_size));
+    const struct queue *q = api_target(b, request);
     unsigned code = api_authorize(b, q, request);
     if (code != 0) {
         api_refuse(b, request, code);
@@ -75,7 +85,7 @@ api_handle(struct broker *b, struct api_request *request)
     }
     if (request->operation >= API_QUEUE_CREATE &&
         request->operation <= API_QUEUE_SOURCES) {
-        api_queue(b, request);
+        api_queue(b, q, request);
         return;
     }
     if (q == NULL || (q->topic != NULL && request->operation != API_SEND)) {

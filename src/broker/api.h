@@ -51,8 +51,8 @@ void api_purge(struct broker *b, struct leader_queue *lq, struct api_request *re
 /* Starts, lists or cancels the move tasks of a dead-letter queue. */
 void api_move(struct broker *b, struct leader_queue *lq, struct api_request *request);
 
-/* Creates, changes, describes, deletes or lists queues. */
-void api_queue(struct broker *b, struct api_request *request);
+/* Creates, changes, describes, deletes or lists queues. q is the queue that the request names, or NULL if none exists. */
+void api_queue(struct broker *b, const struct queue *q, struct api_request *request);
 /* Compares the settings and the metadata changes of a request to create a queue or topic with the
  * existing one, q. Returns 0 if they match. Otherwise describes the difference in the request's
  * reply fields and returns FAILURE_QUEUE_DIFFERS. */

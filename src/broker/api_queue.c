@@ -168,9 +168,8 @@ create_new(struct broker *b, struct api_request *request, uint64_t *ret_batch)
 }
 
 static void
-create(struct broker *b, struct api_request *request)
+create(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    const struct queue *q = state_queue_by_name(b->state, queue_name(request));
     uint64_t batch = 0;
     unsigned code;
     if (!add_target(b, request)) {
@@ -247,7 +246,8 @@ get(struct broker *b, const struct queue *q, struct api_request *request)
     uint64_t elsewhere = q->counts.in_flight + q->counts.dead + delayed;
     memcpy(info->settings, q->settings, sizeof info->settings);
     if (target != NULL)
-        memcpy(info->dead_letter_queue, target->name, sizeof info->dead_letter_queue);
+        memcpy(info->dead_letter_queue, target->name,
+               strnlen(target->name, API_NAME_BYTES));
     info->created_ms = q->created_ms;
     info->changed_ms = q->changed_ms;
     info->waiting = q->counts.messages - elsewhere;
@@ -276,7 +276,7 @@ begins_with(const char *name, struct slice prefix)
            (prefix.size == 0 || memcmp(name, prefix.data, prefix.size) == 0);
 }
 
-/* Returns true if q belongs in the listing, which requires the client's access key to
+/* Returns true if q belongs in the listing, which omits topics and requires the client's access key to
  * have a permission on q. If source_of is not NULL, only queues that use source_of as
  * their dead-letter queue are listed. */
 static bool
@@ -286,6 +286,8 @@ is_listed(const struct state *s,
           const struct queue *source_of)
 {
     struct access_verdict verdict;
+    if (name_is_topic(slice_from_text(q->name)))
+        return false;
     if (source_of != NULL &&
         q->settings[SETTING_DEAD_LETTER_QUEUE] != source_of->number)
         return false;
@@ -323,11 +325,10 @@ list(struct broker *b, const struct queue *source_of, struct api_request *reques
 }
 
 void
-api_queue(struct broker *b, struct api_request *request)
+api_queue(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    const struct queue *q = state_queue_by_name(b->state, queue_name(request));
     if (request->operation == API_QUEUE_CREATE)
-        create(b, request);
+        create(b, q, request);
     else if (request->operation == API_QUEUE_LIST)
         list(b, NULL, request);
     else if (q == NULL)

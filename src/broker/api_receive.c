@@ -60,7 +60,7 @@ describe(const struct broker *b, const struct message *m, struct api_message *ou
         .dead_letter = message_dead_letter_info(m),
     };
     if (origin != NULL)
-        memcpy(out->source_queue, origin->name, strlen(origin->name));
+        memcpy(out->source_queue, origin->name, strnlen(origin->name, API_NAME_BYTES));
 }
 
 static uint64_t

@@ -56,10 +56,8 @@ authz_permissions_of(const struct broker *b,
 {
     *ret_key = (struct access_key){.rule_count = 0};
     if (c->key == KEY_NONE) {
-        struct access_rule *rule = &ret_key->rules[ret_key->rule_count++];
-        rule->permissions = ACCESS_PUBLISH | ACCESS_INSPECT | ACCESS_MANAGE;
-        rule->pattern_size = (uint8_t)strlen(c->lq->queue->name);
-        memcpy(rule->pattern, c->lq->queue->name, rule->pattern_size);
+        access_grant_only(ret_key, slice_from_text(c->lq->queue->name),
+                          ACCESS_PUBLISH | ACCESS_INSPECT | ACCESS_MANAGE);
         return;
     }
     const struct stored_access *stored = access_find_number(b->state, c->key);
@@ -168,7 +166,7 @@ may_move_to(const struct access_key *key, struct slice target)
 }
 
 bool
-authz_allow_api(struct broker *b, struct api_request *request)
+authz_allow_api(struct broker *b, const struct queue *q, struct api_request *request)
 {
     if (request->key < KEY_FIRST)
         return true;
@@ -176,13 +174,13 @@ authz_allow_api(struct broker *b, struct api_request *request)
     if (key == NULL ||
         !may_move_to(key, slice_of(request->target, request->target_size)))
         return false;
-    if (request->viewer != NULL) {
-        request->viewer->rule_count = key->rule_count;
-        memcpy(request->viewer->rules, key->rules, sizeof key->rules);
-    }
+    if (request->viewer != NULL)
+        access_copy_rules(request->viewer, key);
+    /* A plain name can resolve to a topic, for which other rules apply than for a queue. */
+    struct slice name = q != NULL ? slice_from_text(q->name)
+                                  : slice_of(request->queue, request->queue_size);
     return request->verdict.needed == 0 ||
-           access_check(key, slice_of(request->queue, request->queue_size),
-                        request->verdict.needed, &request->verdict);
+           access_check(key, name, request->verdict.needed, &request->verdict);
 }
 
 /* --- Enforcement --- */

@@ -19,6 +19,7 @@
 
 struct broker;
 struct client;
+struct queue;
 struct leader_queue;
 
 /* Returns true if the login has the id and a valid secret of an access key. In that case,
@@ -50,9 +51,11 @@ bool authz_allow_role(struct broker *b,
                       const char *queue,
                       enum login_role role);
 /* Repeats the protocol's permission check of an API request with the leader's access keys,
- * and updates request->verdict and request->viewer. Returns false if the request is no longer
+ * and updates request->verdict and request->viewer. q is the queue or topic that the request names, or NULL if none exists. Returns false if the request is no longer
  * permitted. */
-bool authz_allow_api(struct broker *b, struct api_request *request) MUST_USE;
+bool authz_allow_api(struct broker *b,
+                     const struct queue *q,
+                     struct api_request *request) MUST_USE;
 
 /* Ends the clients, long polls, purge, tasks, sessions and leases of the queue that their
  * credentials no longer permit, and requeues their messages. If there are many sessions or

@@ -66,7 +66,7 @@ put_event(struct json_writer *w, const struct stored_event *e, enum sight sight)
     json_put_u64(w, "at_ms", f->at_ms);
     json_put_string(w, "action", events_action_name(f->action));
     put_unless_empty(w, "name", f->name);
-    put_unless_empty(w, "topic", f->topic_name);
+    put_unless_empty(w, "topic", name_plain(f->topic_name));
     if (sight == SEES_ALL) {
         json_put_string(w, "by", kinds[f->actor_kind]);
         put_unless_empty(w, "who", f->actor);
@@ -81,14 +81,19 @@ put_event(struct json_writer *w, const struct stored_event *e, enum sight sight)
 }
 
 static bool
+is_named(struct slice stored, struct slice wanted)
+{
+    return slice_equal(wanted, stored) || slice_equal(wanted, name_plain(stored));
+}
+
+static bool
 fits(const struct event_query *query, const struct record_event *f, uint64_t now_ms)
 {
     struct slice name = slice_of(query->name, query->name_size);
     return events_action_is_in(f->action, query->list) &&
            f->at_ms + EVENTS_KEEP_MS > now_ms && f->at_ms >= query->from_ms &&
            (query->to_ms == 0 || f->at_ms < query->to_ms) &&
-           (name.size == 0 || slice_equal(name, f->name) ||
-            slice_equal(name, f->topic_name));
+           (name.size == 0 || is_named(f->name, name) || is_named(f->topic_name, name));
 }
 
 bool

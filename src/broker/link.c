@@ -50,7 +50,7 @@ is_still_permitted(struct broker *b,
                    const struct link_fields *link,
                    enum login_role role)
 {
-    char name[LIMIT_QUEUE_NAME_BYTES + 1] = "";
+    char name[STORED_NAME_BYTES + 1] = "";
     memcpy(name, link->name, link->name_size);
     return link->key < KEY_FIRST ||
            authz_allow_role(b, (struct credential){link->key, link->generation}, name,
@@ -81,8 +81,12 @@ find_lq(struct broker *b,
         return FAILURE_DLQ_PERMISSION;
     if (!is_still_permitted(b, link, role))
         return FAILURE_DENIED;
-    if (link->is_topic != (found != NULL && found->topic != NULL))
-        return link->is_topic ? FAILURE_NO_TOPIC : FAILURE_TOPIC_ADDRESS;
+    if (found == NULL && name_is_topic(name))
+        return FAILURE_NO_TOPIC;
+    /* A link must not create a queue with the name of a topic. Its address is probably a mistake, and the queue would
+     * take the messages of clients that reach the topic by its plain name. */
+    if (found == NULL && state_topic_by_name(b->state, name) != NULL)
+        return FAILURE_TOPIC_ADDRESS;
     /* A link that is rejected must not create its queue. */
     unsigned code = admit(b, tenant_of_key(b->state, link->key, found));
     if (code != 0)

@@ -42,15 +42,17 @@ broker_is_host_label(struct slice name)
 }
 
 static enum status
-check_name(struct slice name)
+check_name(struct slice stored)
 {
+    struct slice name = name_plain(stored);
     for (size_t i = 0; i < name.size; i++) {
         uint8_t c = name.data[i];
         if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
               (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.'))
             return ST_INVALID;
     }
-    if (name.size == 0 || name.size > LIMIT_QUEUE_NAME_BYTES)
+    if (name.size == 0 ||
+        name.size > (name_is_topic(stored) ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES))
         return ST_INVALID;
     return ST_OK;
 }
@@ -170,7 +172,8 @@ broker_create_queue(struct broker *b,
                     const struct queue_spec *spec,
                     uint64_t *ret_batch)
 {
-    enum status status = operate_check_queue(b, spec);
+    enum status status =
+        name_is_topic(spec->name) ? ST_INVALID : operate_check_queue(b, spec);
     if (status != ST_OK)
         return status;
     if (operate_admit_queues(b, 1) != 0)

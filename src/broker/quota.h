@@ -38,7 +38,7 @@ struct quota_text {
 };
 
 struct tenant_name {
-    char text[sizeof "queue:" + LIMIT_QUEUE_NAME_BYTES];
+    char text[sizeof "queue:" + STORED_NAME_BYTES];
 };
 
 /* Formats a quota as a number, "auto" or "unlimited". */

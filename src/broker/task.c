@@ -547,7 +547,7 @@ plan_move(const struct broker *b,
     if (target == NULL || target == q || target->topic != NULL)
         return FAILURE_NO_TARGET;
     task->target = target->number;
-    memcpy(task->target_name, target->name, sizeof task->target_name);
+    memcpy(task->target_name, target->name, sizeof task->target_name - 1);
     return 0;
 }
 

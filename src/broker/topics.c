@@ -40,13 +40,16 @@ subscription_decodes(uint32_t queue, const struct subscription_fields *fields)
 unsigned
 broker_create_topic(struct broker *b, const struct queue_spec *spec)
 {
-    unsigned code = check(b, spec, 1);
+    char name[STORED_NAME_BYTES + 1];
+    struct queue_spec stored = *spec;
+    stored.name = name_of_topic(spec->name, name);
+    unsigned code = check(b, &stored, 1);
     if (code != 0)
         return code;
     struct record record;
     batch_pin(b);
     record.type = RECORD_TOPIC_CREATE;
-    record.queue = operate_create_queue(b, spec)->number;
+    record.queue = operate_create_queue(b, &stored)->number;
     operate_apply(b, &record);
     audit_creation(b, state_queue(b->state, record.queue));
     batch_unpin(b);
@@ -86,7 +89,8 @@ check_subscription(const struct broker *b,
                    const struct subscription_spec *spec,
                    const struct queue *topic)
 {
-    unsigned code = check(b, &spec->queue, 1);
+    unsigned code =
+        name_is_topic(spec->queue.name) ? FAILURE_NAME : check(b, &spec->queue, 1);
     if (code != 0)
         return code;
     if (spec->queue.name.size + SUFFIX_BYTES > LIMIT_QUEUE_NAME_BYTES)
@@ -106,7 +110,7 @@ unsigned
 broker_create_subscription(struct broker *b, const struct subscription_spec *spec)
 {
     char dlq_name[LIMIT_QUEUE_NAME_BYTES];
-    const struct queue *topic = state_queue_by_name(b->state, spec->topic);
+    const struct queue *topic = state_topic_by_name(b->state, spec->topic);
     unsigned code = check_subscription(b, spec, topic);
     if (code != 0)
         return code;

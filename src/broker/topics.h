@@ -11,7 +11,7 @@
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
-/* Creates a topic. Fails with FAILURE_NAME, FAILURE_NAME_TAKEN, FAILURE_QUEUES,
+/* Creates a topic. spec->name is its plain or stored name. Fails with FAILURE_NAME, FAILURE_NAME_TAKEN, FAILURE_QUEUES,
  * FAILURE_QUOTA_QUEUES or
  * FAILURE_NO_DISK_SPACE. */
 unsigned broker_create_topic(struct broker *b, const struct queue_spec *spec) MUST_USE;

@@ -190,14 +190,16 @@ client_check_queue(const char *name, struct holdfast_error *error)
 {
     static const char letters[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
-    size_t size = name != NULL ? strspn(name, letters) : 0;
-    if (name == NULL ||
-        (size > 0 && size <= LIMIT_QUEUE_NAME_BYTES && name[size] == '\0'))
+    if (name == NULL)
+        return 0;
+    const char *plain = name_plain_text(name);
+    size_t size = strspn(plain, letters);
+    if (size > 0 && size <= TOPIC_NAME_BYTES && plain[size] == '\0')
         return 0;
     return client_fail(error, HOLDFAST_INVALID,
                        "'%.200s' is not a valid name: use 1 to %d letters, digits, "
                        "hyphens, underscores or periods",
-                       name, LIMIT_QUEUE_NAME_BYTES);
+                       name, TOPIC_NAME_BYTES);
 }
 
 void
@@ -207,7 +209,8 @@ client_note_declared(struct holdfast *c, const char *name)
     if (now >= c->declared_ms + PROPAGATION_MS)
         bytes_clear(&c->declared);
     if (!client_has_just_declared(c, name))
-        bytes_put(&c->declared, name, strlen(name) + 1);
+        bytes_put(&c->declared, name_plain_text(name),
+                  strlen(name_plain_text(name)) + 1);
     c->declared_ms = now;
 }
 
@@ -218,7 +221,7 @@ client_has_just_declared(const struct holdfast *c, const char *name)
     if (name == NULL || now_monotonic_ms() >= c->declared_ms + PROPAGATION_MS)
         return false;
     for (size_t at = 0; at < c->declared.size; at += strlen(names + at) + 1)
-        if (strcmp(names + at, name) == 0)
+        if (strcmp(names + at, name_plain_text(name)) == 0)
             return true;
     return false;
 }

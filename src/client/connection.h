@@ -16,6 +16,7 @@
 #define HF_CLIENT_CONNECTION_H
 
 #include "base/limits.h"
+#include "base/topic_name.h"
 #include "client/client.h"
 #include "client/fields.h"
 
@@ -73,7 +74,7 @@ struct connection {
     pthread_cond_t changed; /* Application threads wait on this condition. */
 
     /* The following fields are private. */
-    char queue_name[LIMIT_QUEUE_NAME_BYTES + 1]; /* The storage of `queue`. */
+    char queue_name[STORED_NAME_BYTES + 1]; /* The storage of `queue`. */
     int wake_fd;
     bool is_woken;
     bool has_seen_stop;

@@ -57,8 +57,9 @@ dial_parse(struct slice url, struct dial_address *ret_address)
     const char *queue = end + (*end == '/');
     if (ret_address->is_https && queue[0] != '\0')
         return "an https URL must not have a path";
-    if (strpbrk(queue, "/?#\r\n") != NULL || strlen(queue) > LIMIT_QUEUE_NAME_BYTES)
-        return "the path is not a queue name";
+    const char *plain = name_plain_text(queue);
+    if (strpbrk(plain, "/?#\r\n") != NULL || strlen(plain) > TOPIC_NAME_BYTES)
+        return "the path is not the name of a queue or topic";
     memcpy(ret_address->queue, queue, strlen(queue) + 1);
     memcpy(ret_address->host, host, size);
     ret_address->host[size] = '\0';

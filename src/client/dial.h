@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/limits.h"
+#include "base/topic_name.h"
 
 #include <sys/socket.h>
 
@@ -13,7 +14,7 @@ struct dial_address {
     char host[256]; /* An IPv6 address has no brackets here. */
     char port[8];
     /* Empty if the host name selects the queue. */
-    char queue[LIMIT_QUEUE_NAME_BYTES + 1];
+    char queue[STORED_NAME_BYTES + 1];
     bool is_https; /* True for an admin port. */
 };
 

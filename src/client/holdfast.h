@@ -263,7 +263,7 @@ typedef void holdfast_confirm_cb(const struct holdfast_publish_result *result,
                                  void *context);
 
 /* Publishes a message to a queue or topic, and waits for the confirmation. ret_result
- * may be NULL. */
+ * may be NULL. If a queue and a topic have the same name, NAME means the queue and "topics/NAME" means the topic. */
 int holdfast_publish(struct holdfast *client,
                      const char *queue,
                      const struct holdfast_publication *message,

@@ -1,7 +1,7 @@
 // The client for the admin API of the node that served this page (see holdfast-admin(7)). This module also checks the
 // permissions of the signed-in access key.
 import { storedKey } from "./credentials.js";
-import { SECOND, sentence } from "./format.js";
+import { SECOND, sentence, splitName } from "./format.js";
 
 const REQUEST_TIMEOUT = 15 * SECOND; // longer than a node waits for a reply from the leader
 
@@ -48,12 +48,14 @@ function patternsWith(wanted) {
 
 /**
  * Returns whether the signed-in key has any of these permissions on the named queue or topic. The result only selects
- * the controls to show. The server enforces the permissions.
+ * the controls to show. The server enforces the permissions. The name of a topic must come from topicName().
  */
 export function may(name, ...permissions) {
-  return patternsWith(permissions).some((pattern) =>
-    pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern,
-  );
+  const [scope, plain] = splitName(name);
+  return patternsWith(permissions)
+    .map(splitName)
+    .filter(([only]) => !only || only === (scope ?? "queues"))
+    .some(([, pattern]) => (pattern.endsWith("*") ? plain.startsWith(pattern.slice(0, -1)) : plain === pattern));
 }
 
 export const maySee = (name) => may(name, "inspect", "manage", "admin");

@@ -27,7 +27,7 @@ function showCreated(created) {
 
 function openCreateDialog(kind, given = {}, moreFields = () => []) {
   const create = async (values) => showCreated(await runCommand(`${kind}/create`, { ...given, ...values }));
-  const name = { name: "name", required: true, autofocus: true, maxlength: 120 };
+  const name = { name: "name", required: true, autofocus: true, maxlength: kind === "topic" ? 256 : 120 };
   openDialog({
     title: `New ${kind}`,
     view: () =>

@@ -41,5 +41,11 @@ export function size(bytes) {
   return `${rate(bytes / 1024 ** power)} ${["KiB", "MiB", "GiB", "TiB"][power - 1]}`;
 }
 
+/** Returns the name that selects a topic where a queue is also possible. */
+export const topicName = (name) => `topics/${name}`;
+
+/** Splits a name or pattern into "queues", "topics" or undefined, and the rest after the slash. */
+export const splitName = (name) => /^(?:(queues|topics)\/)?(.*)$/s.exec(name).slice(1);
+
 /** Returns the URL fragment of a screen. For example, route("queue", "emails") returns "#/queue/emails". */
 export const route = (...parts) => `#/${parts.map(encodeURIComponent).join("/")}`;

@@ -1,7 +1,7 @@
 // The components that screens and dialogs share.
 import { isLive } from "./connection.js";
 import { h } from "./dom.js";
-import { number, route } from "./format.js";
+import { number, route, splitName } from "./format.js";
 import { action, closeDialog, openDialog, showToast } from "./screen.js";
 
 const MARKS = {
@@ -23,7 +23,10 @@ export function mark(severity = "fine") {
 export const head = (...children) => h("div.head", children);
 export const section = (title, extra, ...children) => h("section", head(h("h2", title), extra), children);
 export const amount = (n, severity) => h("span", { class: n ? severity : "zero" }, n == null ? "–" : number(n));
-export const queueLink = (name) => h("a", { href: route("queue", name) }, name);
+export function queueLink(name) {
+  const [scope, plain] = splitName(name);
+  return h("a", { href: route(scope === "topics" ? "topic" : "queue", plain) }, name);
+}
 
 /** Returns a description list of [name, value] pairs. Pairs without a value are omitted. */
 export function detailList(pairs) {

@@ -3,8 +3,8 @@
 import { may } from "./api.js";
 import { retryHandler } from "./dead-letters.js";
 import { h } from "./dom.js";
-import { capitalize, count, duration, now, number, route } from "./format.js";
-import { button, localButton, mark } from "./parts.js";
+import { capitalize, count, duration, now, number } from "./format.js";
+import { button, localButton, mark, queueLink } from "./parts.js";
 import { draw, showToast } from "./screen.js";
 import { isRetrying } from "./tasks.js";
 
@@ -66,8 +66,7 @@ function groupByKind(problems) {
   return [...groups.values()];
 }
 
-const subject = (problem) =>
-  problem.queue ? h("a", { href: route("queue", problem.queue) }, problem.queue) : h("b", subjectOf(problem));
+const subject = (problem) => (problem.queue ? queueLink(problem.queue) : h("b", subjectOf(problem)));
 
 function outage(group) {
   const [first] = group;

@@ -6,7 +6,7 @@ import { consumerTable } from "./consumers.js";
 import { deleteButton } from "./create.js";
 import { deadLetterQueue, deadLetters } from "./dead-letters.js";
 import { h } from "./dom.js";
-import { capitalize, count, number, route } from "./format.js";
+import { capitalize, count, number, route, topicName } from "./format.js";
 import { messageList } from "./messages.js";
 import { amount, confirmAction, button, head, localButton, mainButton, mark, section } from "./parts.js";
 import { advice } from "./problems.js";
@@ -81,7 +81,9 @@ function summary(queue) {
   const problem = (found) =>
     h("div.lead.marked", mark(found.severity), h("p", capitalize(found.text), h("small", advice(found))));
   const topic =
-    queue.topic && maySee(queue.topic) ? h("a", { href: route("topic", queue.topic) }, queue.topic) : queue.topic;
+    queue.topic && maySee(topicName(queue.topic))
+      ? h("a", { href: route("topic", queue.topic) }, queue.topic)
+      : queue.topic;
   return [
     topic && h("p.soft", "A subscription of ", topic, "."),
     h("div", queue.problems.map(problem)),
@@ -120,8 +122,9 @@ export function queueScreen(name) {
     const all = messageCount(queue);
     const maySend = queue.kind === "queue" && may(name, "publish");
     // A user who can view the topic starts replays from the topic screen, which shows the archive.
-    const mayReplay = queue.topic && !maySee(queue.topic) && queue.state !== "paused" && may(name, "manage");
-    const mayDelete = queue.kind !== "dlq" && (may(name, "admin") || (queue.topic && may(queue.topic, "admin")));
+    const topic = queue.topic && topicName(queue.topic);
+    const mayReplay = topic && !maySee(topic) && queue.state !== "paused" && may(name, "manage");
+    const mayDelete = queue.kind !== "dlq" && (may(name, "admin") || (topic && may(topic, "admin")));
     return [
       head(
         h("div.title", h("h1", name), badges(queue)),

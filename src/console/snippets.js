@@ -72,7 +72,8 @@ const sqs = ({ name, publishes, consumes }, url) =>
     "import boto3",
     "",
     `sqs = boto3.client("sqs", endpoint_url="${url}", region_name="us-east-1")`,
-    `url = sqs.get_queue_url(QueueName="${name}")["QueueUrl"]`,
+    // GetQueueUrl does not find topics, but SendMessage accepts the URL of a topic.
+    consumes ? `url = sqs.get_queue_url(QueueName="${name}")["QueueUrl"]` : `url = "${url}/000000000000/${name}"`,
     publishes && `sqs.send_message(QueueUrl=url, MessageBody='{"hello": "world"}')`,
     consumes && [
       "",

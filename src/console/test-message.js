@@ -1,7 +1,7 @@
 // The dialogs that send a test message and track its delivery.
 import { sendAdminRequest, may } from "./api.js";
 import { h } from "./dom.js";
-import { now, route } from "./format.js";
+import { now, route, topicName } from "./format.js";
 import { followMessage, messageHistory, describeState } from "./message.js";
 import { buttonRow, closeButton, field, form } from "./parts.js";
 import { closeDialog, openDialog, showToast } from "./screen.js";
@@ -26,7 +26,8 @@ function watchMessage(id, queue) {
 
 export function openTestMessageDialog(name, { isTopic = false } = {}) {
   async function send({ body = "", delay, ...labels }) {
-    const { id } = await sendAdminRequest(name, { cmd: "addmsg", body, delay: delay && Number(delay), ...labels });
+    const target = isTopic ? topicName(name) : name;
+    const { id } = await sendAdminRequest(target, { cmd: "addmsg", body, delay: delay && Number(delay), ...labels });
     if (!isTopic && may(name, "inspect", "manage")) return watchMessage(id, name);
     closeDialog();
     showToast(`Accepted as ${id}.`);

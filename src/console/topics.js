@@ -4,7 +4,7 @@ import { openConnectDialog } from "./connect.js";
 import { connection } from "./connection.js";
 import { openNewSubscriptionDialog, openNewTopicDialog, deleteButton } from "./create.js";
 import { h } from "./dom.js";
-import { capitalize, count, number, rate, route, size } from "./format.js";
+import { capitalize, count, number, rate, route, size, topicName } from "./format.js";
 import {
   amount,
   confirmAction,
@@ -79,7 +79,7 @@ function pauseButton({ queue: name, state }) {
 
 function subscriptions(topic) {
   const { topic: name, subscriptions: rows, subscription_count: all } = topic;
-  const isOwner = may(name, "manage", "admin");
+  const isOwner = may(topicName(name), "manage", "admin");
   const buttons = (row) => [
     topic.archive_since_ms &&
       row.state !== "paused" &&
@@ -120,7 +120,8 @@ export function topicScreen(name) {
       head(
         h("h1", name),
         localButton("Connect", () => openConnectDialog(name, "topic")),
-        may(name, "publish") && button("Send a test message", () => openTestMessageDialog(name, { isTopic: true })),
+        may(topicName(name), "publish") &&
+          button("Send a test message", () => openTestMessageDialog(name, { isTopic: true })),
       ),
       h(
         "p.lead",
@@ -130,7 +131,7 @@ export function topicScreen(name) {
       topic.archive_since_ms && archiveChart(topic),
       subscriptions(topic),
       tasks.length > 0 && section("Tasks", null, taskList(tasks)),
-      topic.subscription_count === 0 && may(name, "admin") && deleteButton("topic", name, "its archive"),
+      topic.subscription_count === 0 && may(topicName(name), "admin") && deleteButton("topic", name, "its archive"),
     );
   }
   return { title: name, load: () => runCommand("topic/inspect", { name }), view };

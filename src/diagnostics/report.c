@@ -287,7 +287,7 @@ put_row(struct report *r, const struct queue *q, const struct monitored_queue *s
     json_put_string(w, "queue", q->name);
     if (sub != NULL) {
         json_put_string(w, "kind", "subscription");
-        json_put_string(w, "topic", sub->topic->name);
+        json_put_string(w, "topic", name_plain_text(sub->topic->name));
         json_put_string(w, "state", subscription_state_name(sub));
         json_put_u64(w, "lag", sq->sample.lag);
     } else {
@@ -477,7 +477,7 @@ void
 report_topic(struct report *r, const struct queue *q)
 {
     const struct monitored_queue *sq = monitor_find(r->monitor, q);
-    json_put_string(&r->w, "topic", q->name);
+    json_put_string(&r->w, "topic", name_plain_text(q->name));
     if (sq != NULL && rates_has_rates(&sq->rates))
         rates_put_rate(&r->w, "in", rates_rate(&sq->rates, FLOW_IN));
     json_put_u64(&r->w, "archive_days", q->settings[SETTING_ARCHIVE_DAYS]);

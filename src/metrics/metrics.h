@@ -55,7 +55,7 @@ enum metrics_kind {
 };
 
 struct metrics_queue {
-    char name[LIMIT_QUEUE_NAME_BYTES + 1];
+    char name[STORED_NAME_BYTES + 1];
     struct queue_counts counts;
     struct queue_totals totals;
     uint64_t waiting; /* Messages that are ready for delivery. */
@@ -87,7 +87,7 @@ struct metrics_queue {
         uint64_t oldest_secs;
     } topic;
     struct {
-        char topic[LIMIT_QUEUE_NAME_BYTES + 1];
+        char topic[STORED_NAME_BYTES + 1];
         uint64_t lag;
         uint64_t paused;
         uint64_t missed;

@@ -70,7 +70,9 @@ put_family(struct prom *p,
         prom_begin(p);
         if (kind == METRICS_SUBSCRIPTION)
             prom_label(p, "subscription", q->name);
-        prom_label(p, "topic", kind == METRICS_TOPIC ? q->name : q->subscription.topic);
+        prom_label(
+            p, "topic",
+            name_plain_text(kind == METRICS_TOPIC ? q->name : q->subscription.topic));
         prom_u64(p,
                  *(const uint64_t *)(const void *)((const char *)q + family->offset));
     }

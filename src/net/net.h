@@ -10,6 +10,7 @@
 
 #include "base/limits.h"
 #include "base/mailbox.h"
+#include "base/topic_name.h"
 #include "protocol/protocol.h"
 #include "rpc/rpc.h"
 
@@ -18,7 +19,7 @@ struct net;
 /* The queue settings that the network threads need. */
 struct net_queue {
     uint32_t number;
-    char name[LIMIT_QUEUE_NAME_BYTES + 1];
+    char name[STORED_NAME_BYTES + 1];
     uint32_t max_message_bytes;  /* The setting max-ws-msg-len. */
     uint32_t login_timeout_secs; /* The setting no-reply-timeout-secs. */
     uint32_t max_write_queue_bytes;

@@ -138,12 +138,20 @@ get(struct cached_queue *q)
     return q;
 }
 
+static struct map_node *
+by_name(const struct queue_cache *d, struct slice name)
+{
+    return map_find(&d->by_name, map_hash(name.data, name.size), &name, name_matches);
+}
+
 struct cached_queue *
 queue_cache_find(struct queue_cache *d, struct slice name)
 {
-    uint64_t hash = map_hash(name.data, name.size);
+    char topic[STORED_NAME_BYTES + 1];
     (void)pthread_mutex_lock(&d->lock);
-    struct map_node *node = map_find(&d->by_name, hash, &name, name_matches);
+    struct map_node *node = by_name(d, name);
+    if (node == NULL)
+        node = by_name(d, name_of_topic(name, topic));
     struct cached_queue *q =
         get(node == NULL ? NULL : CONTAINER_OF(node, struct cached_queue, in_by_name));
     (void)pthread_mutex_unlock(&d->lock);

@@ -116,10 +116,9 @@ next_failure(struct log_trial *t,
 
 /* Copies a name from the log so that it is safe to print and valid UTF-8. */
 static void
-copy_printable(struct slice name, char out[LIMIT_QUEUE_NAME_BYTES + 1])
+copy_printable(struct slice name, char out[STORED_NAME_BYTES + 1])
 {
-    size_t size =
-        name.size < LIMIT_QUEUE_NAME_BYTES ? name.size : LIMIT_QUEUE_NAME_BYTES;
+    size_t size = name.size < STORED_NAME_BYTES ? name.size : STORED_NAME_BYTES;
     for (size_t i = 0; i < size; i++)
         out[i] = name.data[i] > ' ' && name.data[i] <= '~' ? (char)name.data[i] : '?';
     out[size] = '\0';

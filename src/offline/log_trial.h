@@ -14,6 +14,7 @@
 #define HF_OFFLINE_LOG_TRIAL_H
 
 #include "base/json.h"
+#include "base/topic_name.h"
 #include "queue/state.h"
 #include "raft/offline/entries.h"
 
@@ -29,8 +30,8 @@ struct failed_record {
     const char *type;
     /* The name of the record's queue, "#NUMBER" if only its number is known, or
      * empty. */
-    char queue[LIMIT_QUEUE_NAME_BYTES + 1];
-    char id[LIMIT_QUEUE_NAME_BYTES + 1]; /* A message id, an access key id or empty. */
+    char queue[STORED_NAME_BYTES + 1];
+    char id[STORED_NAME_BYTES + 1]; /* A message id, an access key id or empty. */
     char reason[TRIAL_REASON_BYTES];
 };
 

@@ -26,7 +26,7 @@ queue_create(struct state *s,
              uint64_t now_ms)
 {
     assert(number >= s->next_queue && "queue numbers must increase");
-    assert(create->name.size > 0 && create->name.size <= LIMIT_QUEUE_NAME_BYTES);
+    assert(create->name.size > 0 && create->name.size <= STORED_NAME_BYTES);
     assert(s->queue_count < LIMIT_QUEUES && "a snapshot cannot hold more queues");
     assert(state_queue_by_name(s, create->name) == NULL &&
            "a queue with this name already exists");

@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/limits.h"
+#include "base/topic_name.h"
 
 enum actor_kind {
     ACTOR_CLUSTER,   /* The cluster acted without a request. */
@@ -115,8 +116,9 @@ struct record_event {
     struct slice actor;
     /* The queue id, or 0 for an event about an access key or the cluster. */
     uint32_t queue;
-    uint32_t topic;    /* The topic id if the queue is a subscription, otherwise 0. */
-    struct slice name; /* The name of the queue or access key. */
+    uint32_t topic; /* The topic id if the queue is a subscription, otherwise 0. */
+    struct slice
+        name; /* The stored name of the queue or topic, or the id of the access key. */
     struct slice topic_name;
     /* The action's details, as the members of a JSON object without the braces. */
     struct slice details;
@@ -137,10 +139,10 @@ struct event_query {
     uint64_t from_ms; /* The start of the time range, inclusive. */
     uint64_t to_ms;   /* The end of the time range, exclusive. 0 means no limit. */
     /* The size of `name`. If it is 0, events are not filtered by name. */
-    uint8_t name_size;
-    /* Selects the events about the queue or access key with this name. A topic's name
-     * also selects its subscriptions. */
-    char name[LIMIT_QUEUE_NAME_BYTES];
+    uint16_t name_size;
+    /* Selects the events about the queue, topic or access key with this name. The stored name of a topic
+     * selects no queue or access key. A topic's name also selects its subscriptions. */
+    char name[STORED_NAME_BYTES];
 };
 
 #endif

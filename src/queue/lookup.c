@@ -64,6 +64,21 @@ state_queue_by_name(const struct state *s, struct slice name)
 }
 
 struct queue *
+state_topic_by_name(const struct state *s, struct slice name)
+{
+    char stored[STORED_NAME_BYTES + 1];
+    struct queue *q = state_queue_by_name(s, name_of_topic(name, stored));
+    return q != NULL && q->topic != NULL ? q : NULL;
+}
+
+struct queue *
+state_queue_or_topic(const struct state *s, struct slice name)
+{
+    struct queue *q = state_queue_by_name(s, name);
+    return q != NULL ? q : state_topic_by_name(s, name);
+}
+
+struct queue *
 queue_dead_target(const struct state *s, const struct queue *q)
 {
     uint32_t number = (uint32_t)q->settings[SETTING_DEAD_LETTER_QUEUE];

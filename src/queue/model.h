@@ -259,7 +259,8 @@ struct queue {
      * hold a reference. */
     uint32_t pins;
     enum queue_tier tier;
-    char name[LIMIT_QUEUE_NAME_BYTES + 1];
+    /* The stored name, which starts with TOPIC_NAME_PREFIX for a topic (base/topic_name.h). */
+    char name[STORED_NAME_BYTES + 1];
     /* A reference to the queue's owner, or to a tenant of its own if it has no owner
      * (queue/tenant.h). It is never NULL and never changes. */
     struct tenant *tenant;

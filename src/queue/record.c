@@ -139,7 +139,7 @@ static void
 put_create(struct bytes *out, const struct record_queue_create *create)
 {
     bytes_put_u8(out, (uint8_t)create->tier);
-    bytes_put_u8(out, (uint8_t)create->name.size);
+    bytes_put_varint(out, create->name.size);
     bytes_put_slice(out, create->name);
     settings_put(out, create->settings);
     for (int i = 0; i < ROLE_COUNT; i++)
@@ -516,7 +516,7 @@ static enum status
 get_create(struct reader *r, struct record_queue_create *create)
 {
     uint8_t tier = read_u8(r);
-    uint8_t name_size = read_u8(r);
+    uint64_t name_size = read_varint(r);
     create->name = read_slice(r, name_size);
     /* Validate the queue's tier first, because decoding the settings uses the defaults
      * of that tier. */

@@ -101,8 +101,8 @@ record_event_is_valid(const struct record_event *event)
     return is_time(event->at_ms) && event->action < EVENT_ACTION_COUNT &&
            event->actor_kind < ACTOR_KINDS && event->via < VIA_COUNT &&
            event->actor.size <= LIMIT_USERNAME_BYTES &&
-           event->name.size <= LIMIT_QUEUE_NAME_BYTES &&
-           event->topic_name.size <= LIMIT_QUEUE_NAME_BYTES &&
+           event->name.size <= STORED_NAME_BYTES &&
+           event->topic_name.size <= STORED_NAME_BYTES &&
            event->details.size <= EVENT_DETAILS_BYTES;
 }
 
@@ -134,7 +134,7 @@ create_is_valid(const struct record_queue_create *create)
             return false;
     return (create->owner.size == 0 || record_is_access_id(create->owner)) &&
            create->tier <= TIER_DEV && create->name.size > 0 &&
-           create->name.size <= LIMIT_QUEUE_NAME_BYTES &&
+           create->name.size <= STORED_NAME_BYTES &&
            memchr(create->name.data, '\0', create->name.size) == NULL;
 }
 

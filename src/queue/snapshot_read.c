@@ -245,9 +245,8 @@ static enum status
 read_queue_body(struct state *s, struct reader *r, struct queue *q)
 {
     uint8_t tier = read_u8(r);
-    uint8_t name_size = read_u8(r);
-    if (r->bad || tier > TIER_DEV || name_size == 0 ||
-        name_size > LIMIT_QUEUE_NAME_BYTES)
+    uint64_t name_size = read_varint(r);
+    if (r->bad || tier > TIER_DEV || name_size == 0 || name_size > STORED_NAME_BYTES)
         return ST_CORRUPT;
     q->tier = (enum queue_tier)tier;
     read_copy(r, q->name, name_size);

@@ -227,7 +227,7 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
     size_t name_size = strlen(q->name);
     bytes_put_u32(b, q->number);
     bytes_put_u8(b, (uint8_t)q->tier);
-    bytes_put_u8(b, (uint8_t)name_size);
+    bytes_put_varint(b, name_size);
     bytes_put(b, q->name, name_size);
     bytes_put_u64(b, q->created_ms);
     bytes_put_u64(b, q->next_order);

@@ -208,8 +208,12 @@ void state_skip(struct state *s, uint64_t index);
 /* Returns the queue with this number, or NULL. */
 struct queue *state_queue(const struct state *s, uint32_t number);
 
-/* Returns the queue with this name, or NULL. */
+/* Returns the queue or topic with exactly this stored name (base/topic_name.h), or NULL. */
 struct queue *state_queue_by_name(const struct state *s, struct slice name);
+/* Returns the topic with this plain or stored name, or NULL. */
+struct queue *state_topic_by_name(const struct state *s, struct slice name);
+/* Works like state_queue_by_name(), but returns the topic with this plain name if no queue has the name. */
+struct queue *state_queue_or_topic(const struct state *s, struct slice name);
 /* Returns the queue to which the dead letters of q move, or NULL if they stay in q. */
 struct queue *queue_dead_target(const struct state *s, const struct queue *q);
 /* Returns the number of dead letters in q plus the number of all messages in its

@@ -18,6 +18,13 @@ static const struct {
 };
 #define PERMISSION_COUNT (sizeof(permissions) / sizeof(permissions[0]))
 
+/* The text with which a pattern of each enum access_scope starts. */
+static const char *const scope_prefixes[] = {
+    [ACCESS_QUEUES_AND_TOPICS] = "",
+    [ACCESS_ONLY_QUEUES] = "queues/",
+    [ACCESS_ONLY_TOPICS] = TOPIC_NAME_PREFIX,
+};
+
 struct access_keys *
 access_keys_new(uint32_t count)
 {
@@ -122,13 +129,26 @@ access_key_of(const struct access_keys *set, struct credential credential)
 }
 
 static bool
-rule_fits(const struct access_rule *rule, struct slice queue)
+is_in_scope(enum access_scope scope, struct slice name)
 {
-    if (rule->is_prefix ? queue.size < rule->pattern_size
-                        : queue.size != rule->pattern_size)
+    if (scope == ACCESS_QUEUES_AND_TOPICS)
+        return true;
+    bool is_cluster = name.size == 0 || name.data[0] == '*';
+    return !is_cluster && name_is_topic(name) == (scope == ACCESS_ONLY_TOPICS);
+}
+
+static bool
+rule_fits(const struct access_key *key,
+          const struct access_rule *rule,
+          struct slice name)
+{
+    struct slice plain = name_plain(name);
+    if (rule->is_prefix ? plain.size < rule->pattern_size
+                        : plain.size != rule->pattern_size)
         return false;
-    return rule->pattern_size == 0 ||
-           memcmp(rule->pattern, queue.data, rule->pattern_size) == 0;
+    return is_in_scope(rule->scope, name) &&
+           (rule->pattern_size == 0 || memcmp(key->patterns + rule->pattern_offset,
+                                              plain.data, rule->pattern_size) == 0);
 }
 
 uint8_t
@@ -136,9 +156,30 @@ access_permissions(const struct access_key *key, struct slice queue)
 {
     uint8_t sum = 0;
     for (unsigned i = 0; i < key->rule_count; i++)
-        if (rule_fits(&key->rules[i], queue))
+        if (rule_fits(key, &key->rules[i], queue))
             sum |= key->rules[i].permissions;
     return sum;
+}
+
+void
+access_grant_only(struct access_key *key, struct slice name, uint8_t granted)
+{
+    struct slice plain = name_plain(name);
+    key->rule_count = 1;
+    key->rules[0] = (struct access_rule){
+        .pattern_size = (uint16_t)plain.size,
+        .scope = name_is_topic(name) ? ACCESS_ONLY_TOPICS : ACCESS_ONLY_QUEUES,
+        .permissions = granted,
+    };
+    memcpy(key->patterns, plain.data, plain.size);
+}
+
+void
+access_copy_rules(struct access_key *to, const struct access_key *from)
+{
+    to->rule_count = from->rule_count;
+    memcpy(to->rules, from->rules, sizeof to->rules);
+    memcpy(to->patterns, from->patterns, sizeof to->patterns);
 }
 
 bool
@@ -152,7 +193,8 @@ access_check(const struct access_key *key,
     *ret_verdict = (struct access_verdict){.needed = needed,
                                            .denies_queue = (granted & needed) == 0};
     if (queue.size <= suffix.size ||
-        memcmp(slice_end(queue) - suffix.size, suffix.data, suffix.size) != 0)
+        memcmp(slice_end(queue) - suffix.size, suffix.data, suffix.size) != 0 ||
+        name_is_topic(queue))
         return !ret_verdict->denies_queue;
     struct slice subscription = slice_of(queue.data, queue.size - suffix.size);
     granted &= ~(unsigned)ACCESS_CONSUME;
@@ -199,25 +241,33 @@ is_name_char(uint8_t c)
            c == '-' || c == '_' || c == '.';
 }
 
-/* Parses a rule's pattern. Returns a static error text, or NULL on success. */
+/* Parses a rule's pattern and stores its name at rule->pattern_offset in `patterns`. Returns a static error text, or NULL on success. */
 static const char *
-parse_pattern(struct slice text, struct access_rule *rule)
+parse_pattern(struct slice text, struct access_rule *rule, char *patterns)
 {
+    for (uint8_t scope = ACCESS_ONLY_QUEUES; scope <= ACCESS_ONLY_TOPICS; scope++)
+        if (slice_begins_with(text, scope_prefixes[scope]))
+            rule->scope = scope;
+    size_t prefix_size = strlen(scope_prefixes[rule->scope]);
+    text = slice_of(text.data + prefix_size, text.size - prefix_size);
     if (text.size > 0 && text.data[text.size - 1] == '*') {
         rule->is_prefix = true;
         text.size--;
     }
     if (text.size == 0 && !rule->is_prefix)
-        return "a rule must start with a queue name, a prefix followed by *, or * "
+        return "a rule must start with a queue or topic name, a prefix followed by *, "
+               "or * "
                "alone";
-    if (text.size > ACCESS_PATTERN_BYTES)
-        return "a queue name can have at most 120 characters";
+    if (text.size >
+        (rule->scope == ACCESS_ONLY_QUEUES ? LIMIT_QUEUE_NAME_BYTES : TOPIC_NAME_BYTES))
+        return "a queue name can have at most 120 characters, and a topic name 256";
     for (size_t i = 0; i < text.size; i++)
         if (!is_name_char(text.data[i]))
-            return "a queue name can contain only A-Z a-z 0-9 - _ . and a final *";
-    rule->pattern_size = (uint8_t)text.size;
+            return "a name can contain only A-Z a-z 0-9 - _ . and a final *, and can "
+                   "follow queues/ or topics/";
+    rule->pattern_size = (uint16_t)text.size;
     if (text.size > 0)
-        memcpy(rule->pattern, text.data, text.size);
+        memcpy(patterns + rule->pattern_offset, text.data, text.size);
     return NULL;
 }
 
@@ -231,9 +281,9 @@ permission_of(struct slice name)
 }
 
 static const char *
-parse_rule(struct slice text, struct access_rule *rule)
+parse_rule(struct slice text, struct access_rule *rule, char *patterns)
 {
-    const char *error = parse_pattern(next_chunk(&text, ':'), rule);
+    const char *error = parse_pattern(next_chunk(&text, ':'), rule, patterns);
     if (error != NULL)
         return error;
     bool is_cut = text.size == 0 || text.data[text.size - 1] == ',';
@@ -252,6 +302,8 @@ parse_rules(struct slice text, struct access_key *key)
 {
     if (text.size > ACCESS_RULES_BYTES)
         return "the rules can have at most 1024 characters in total";
+    uint16_t used =
+        0; /* The patterns are parts of `text`, so they fit in key->patterns. */
     key->rule_count = 0;
     while (text.size > 0) {
         struct slice rule = next_chunk(&text, ' ');
@@ -259,11 +311,12 @@ parse_rules(struct slice text, struct access_key *key)
             continue;
         if (key->rule_count == ACCESS_RULES)
             return "an access key can have at most 16 rules";
-        key->rules[key->rule_count] = (struct access_rule){0};
-        const char *error = parse_rule(rule, &key->rules[key->rule_count]);
+        key->rules[key->rule_count] = (struct access_rule){.pattern_offset = used};
+        const char *error =
+            parse_rule(rule, &key->rules[key->rule_count], key->patterns);
         if (error != NULL)
             return error;
-        key->rule_count++;
+        used += key->rules[key->rule_count++].pattern_size;
     }
     return key->rule_count == 0 ? "at least one rule is required" : NULL;
 }
@@ -279,15 +332,17 @@ access_rules_parse(struct slice text,
         *ret_error = error;
         return ST_INVALID;
     }
-    ret_key->rule_count = key.rule_count;
-    memcpy(ret_key->rules, key.rules, sizeof key.rules);
+    access_copy_rules(ret_key, &key);
     return ST_OK;
 }
 
 static void
-format_rule(const struct access_rule *rule, struct bytes *out)
+format_rule(const struct access_key *key,
+            const struct access_rule *rule,
+            struct bytes *out)
 {
-    bytes_put(out, rule->pattern, rule->pattern_size);
+    bytes_put_text(out, scope_prefixes[rule->scope]);
+    bytes_put(out, key->patterns + rule->pattern_offset, rule->pattern_size);
     if (rule->is_prefix)
         bytes_put_u8(out, '*');
     uint8_t before = ':';
@@ -306,7 +361,7 @@ access_rules_format(const struct access_key *key, struct bytes *out)
     for (unsigned i = 0; i < key->rule_count; i++) {
         if (i > 0)
             bytes_put_u8(out, ' ');
-        format_rule(&key->rules[i], out);
+        format_rule(key, &key->rules[i], out);
     }
 }
 

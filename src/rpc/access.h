@@ -2,9 +2,12 @@
  *
  * Whenever a key changes, the core thread builds a new immutable key set. The network
  * threads use it to check signatures and permissions. Each rule of a key grants
- * permissions on a queue name or a name prefix:
+ * permissions on a name or a name prefix:
  *
- *   orders*:publish,consume  *:inspect
+ *   orders*:publish,consume  topics/news:publish  queues/news:consume  *:inspect
+ *
+ * A pattern covers both queues and topics, unless it starts with "queues/" or "topics/". The
+ * functions that check permissions take stored names (base/topic_name.h).
  *
  * Secrets are stored unhashed, because verifying a request signature requires the
  * secret itself. */
@@ -13,6 +16,7 @@
 
 #include "base/bytes.h"
 #include "base/limits.h"
+#include "base/topic_name.h"
 #include "queue/record_fields.h"
 
 #include <stdatomic.h>
@@ -23,8 +27,6 @@
 #define ACCESS_SECRET_BYTES LIMIT_ACCESS_SECRET_BYTES
 #define ACCESS_RULES_BYTES  LIMIT_ACCESS_RULES_BYTES
 #define ACCESS_RULES        16
-#define ACCESS_PATTERN_BYTES                                                           \
-    LIMIT_QUEUE_NAME_BYTES /* A pattern is a queue name, or a prefix followed by *. */
 
 enum access_permission {
     ACCESS_PUBLISH = 1 << 0,
@@ -43,11 +45,19 @@ enum access_permission {
 #define ACCESS_TO_READ (ACCESS_INSPECT | ACCESS_MANAGE) /* Allows reading messages. */
 #define ACCESS_ANY     (ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_TO_SEE)
 
+enum access_scope {
+    ACCESS_QUEUES_AND_TOPICS,
+    ACCESS_ONLY_QUEUES,
+    ACCESS_ONLY_TOPICS,
+};
+
 struct access_rule {
-    uint8_t pattern_size;
+    /* The location of the rule's plain name or name prefix in access_key.patterns. */
+    uint16_t pattern_offset;
+    uint16_t pattern_size;
+    uint8_t scope;  /* An enum access_scope. */
     bool is_prefix; /* True if the pattern ended with * and so matches a name prefix. */
     uint8_t permissions; /* A mask of enum access_permission. */
-    char pattern[ACCESS_PATTERN_BYTES];
 };
 
 /* An access key. Two secrets can be valid at the same time, so that a rotation does not
@@ -67,6 +77,8 @@ struct access_key {
     char id[ACCESS_ID_BYTES];
     char secret[2][ACCESS_SECRET_BYTES];
     struct access_rule rules[ACCESS_RULES];
+    char patterns
+        [ACCESS_RULES_BYTES]; /* The patterns of all rules, without separators. */
 };
 
 struct access_keys {
@@ -115,8 +127,12 @@ access_credential(const struct access_key *key, unsigned which)
 {
     return (struct credential){key->number, key->generation - which};
 }
-/* Returns the union of the permissions of all rules that match the queue name. */
+/* Returns the union of the permissions of all rules that match the stored name of a queue or topic. The names "*" and "" stand for the whole cluster, and only the pattern * matches them. */
 uint8_t access_permissions(const struct access_key *key, struct slice queue);
+/* Replaces the key's rules with one rule that grants the permissions in `granted` on exactly one queue or topic. `name` is its stored name. */
+void access_grant_only(struct access_key *key, struct slice name, uint8_t granted);
+/* Replaces the rules of `to` with those of `from`. */
+void access_copy_rules(struct access_key *to, const struct access_key *from);
 
 /* The credentials of a client that does not sign its requests. */
 struct access_login {

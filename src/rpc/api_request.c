@@ -16,6 +16,9 @@ struct api_with_lists {
     uint32_t handle_secs[API_ENTRIES];
     struct api_setting settings[SETTING_COUNT];
     struct api_result results[API_ENTRIES];
+    char target[API_NAME_BYTES];
+    char prefix[STORED_NAME_BYTES];
+    char after[STORED_NAME_BYTES];
 };
 
 /* Points the request's array fields to their storage in *all, and returns the request.
@@ -29,6 +32,9 @@ point_to_lists(struct api_with_lists *all)
     all->api.handle_secs = all->handle_secs;
     all->api.settings = all->settings;
     all->api.results = all->results;
+    all->api.target = all->target;
+    all->api.prefix = all->prefix;
+    all->api.after = all->after;
     return &all->api;
 }
 
@@ -38,7 +44,7 @@ api_request_new(enum api_operation verb,
                 struct slice queue,
                 uint8_t entries)
 {
-    assert(queue.size <= API_NAME_BYTES);
+    assert(queue.size <= STORED_NAME_BYTES);
     assert(entries <= API_ENTRIES);
     struct api_request *api_request =
         verb == API_RECEIVE
@@ -50,7 +56,7 @@ api_request_new(enum api_operation verb,
     api_request->rpc.conn = conn;
     api_request->operation = verb;
     api_request->entries = entries;
-    api_request->queue_size = (uint8_t)queue.size;
+    api_request->queue_size = (uint16_t)queue.size;
     if (queue.size > 0)
         memcpy(api_request->queue, queue.data, queue.size);
     if (verb != API_SEND)

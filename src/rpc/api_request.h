@@ -146,7 +146,7 @@ struct api_result {
 };
 
 /* An API request and its reply. In a RECEIVE request, the arrays `handles`,
- * `handle_secs`, `settings` and `results` are not allocated and are NULL. This saves
+ * `handle_secs`, `settings`, `target`, `prefix`, `after` and `results` are not allocated and are NULL. This saves
  * memory, because thousands of long polls may be waiting. */
 struct api_request {
     /* The common RPC header. Its kind is RPC_API_REQUEST, and the reply goes to the
@@ -155,9 +155,9 @@ struct api_request {
     enum api_operation operation;
     uint8_t flags;   /* A mask of enum api_flag. */
     uint8_t entries; /* The number of elements used in send, handles and results. */
-    /* The size of the name in `queue`. Every operation except LIST names a queue. */
-    uint8_t queue_size;
-    char queue[API_NAME_BYTES];
+    /* The size of the name in `queue`. Every operation except LIST names a queue or topic. */
+    uint16_t queue_size;
+    char queue[STORED_NAME_BYTES];
     uint32_t
         key; /* The number of the access key that signed the request, or KEY_NONE. */
     struct actor actor;  /* For the audit log. Operations on messages need no actor. */
@@ -192,13 +192,13 @@ struct api_request {
     /* `target` names the dead-letter queue to set (empty to clear it), or the
      * destination queue for MOVE_START. */
     uint8_t target_size;
-    char target[API_NAME_BYTES];
+    char *target; /* Has capacity for API_NAME_BYTES. */
 
     /* LIST and SOURCES return names that start with prefix and sort after `after`. */
-    uint8_t prefix_size;
-    uint8_t after_size;
-    char prefix[API_NAME_BYTES];
-    char after[API_NAME_BYTES];
+    uint16_t prefix_size;
+    uint16_t after_size;
+    char *prefix; /* prefix and after have capacity for STORED_NAME_BYTES. */
+    char *after;
     uint32_t count; /* The maximum number of results for LIST, SOURCES and MOVE_LIST. */
     /* Restricts LIST and SOURCES to the queues on which this key has a permission.
      * Owned. NULL lists all queues. */
@@ -236,7 +236,7 @@ struct api_request {
 
 /* Allocates an API request with the given operation, connection, queue name and number
  * of entries. Its other fields are zero. For SEND, also allocates `entries` elements of
- * `send`. The name has at most API_NAME_BYTES, and `entries` is at most API_ENTRIES.
+ * `send`. The name has at most STORED_NAME_BYTES, and `entries` is at most API_ENTRIES.
  * Free the request with rpc_free(). Returns NULL if memory is exhausted. */
 struct api_request *api_request_new(enum api_operation verb,
                                     uint64_t conn,

@@ -89,7 +89,6 @@ code_login(struct codec *c, struct login_fields *l)
     code_actor(c, &l->link.actor);
     CODE(c, l->link.key);
     CODE(c, l->link.generation);
-    CODE(c, l->link.is_topic);
     CODE(c, l->link.may_create);
     CODE(c, l->link.is_presettled);
     code_verdict(c, &l->link.verdict);
@@ -230,9 +229,13 @@ code_viewer(struct codec *c, struct access_key *key)
     CODE_TEXT(c, key->id, key->id_size);
     CODE_UP_TO(c, key->rule_count, ACCESS_RULES);
     for (unsigned i = 0; i < key->rule_count; i++) {
-        CODE_TEXT(c, key->rules[i].pattern, key->rules[i].pattern_size);
-        CODE(c, key->rules[i].is_prefix);
-        CODE(c, key->rules[i].permissions);
+        struct access_rule *rule = &key->rules[i];
+        CODE_UP_TO(c, rule->pattern_offset, sizeof key->patterns);
+        CODE_UP_TO(c, rule->pattern_size, sizeof key->patterns - rule->pattern_offset);
+        code_bytes(c, key->patterns + rule->pattern_offset, rule->pattern_size);
+        CODE_UP_TO(c, rule->scope, ACCESS_ONLY_TOPICS);
+        CODE(c, rule->is_prefix);
+        CODE(c, rule->permissions);
     }
 }
 
@@ -251,9 +254,12 @@ code_about_queues(struct codec *c, struct api_request *api_request)
     }
     code_buffer(c, &api_request->changes);
     CODE(c, api_request->wants_metadata);
-    CODE_TEXT(c, api_request->target, api_request->target_size);
-    CODE_TEXT(c, api_request->prefix, api_request->prefix_size);
-    CODE_TEXT(c, api_request->after, api_request->after_size);
+    code_bytes(c, api_request->target,
+               CODE_UP_TO(c, api_request->target_size, API_NAME_BYTES));
+    code_bytes(c, api_request->prefix,
+               CODE_UP_TO(c, api_request->prefix_size, STORED_NAME_BYTES));
+    code_bytes(c, api_request->after,
+               CODE_UP_TO(c, api_request->after_size, STORED_NAME_BYTES));
     CODE(c, api_request->count);
     if (CODE_ARRAY(c, api_request->viewer, 1))
         code_viewer(c, api_request->viewer);

@@ -192,7 +192,7 @@ enum failure_kind {
       "The queue has reached its client limit (max-tasks).")                           \
     X(FAILURE_NAME, 621, REQUEST,                                                      \
       "A queue name must have 1 to 120 letters, digits, hyphens, underscores or "      \
-      "periods.")                                                                      \
+      "periods. A topic name can have up to 256.")                                                                      \
     /* Topics */                                                                       \
     X(FAILURE_NO_TOPIC, 630, ABSENT, "There is no such topic.")                        \
     X(FAILURE_NO_SUBSCRIPTION, 631, ABSENT, "There is no such subscription.")          \

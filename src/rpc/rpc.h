@@ -291,7 +291,7 @@ struct admin_remote {
     struct credential credential;
     struct actor actor;
     uint32_t queue_number;
-    char queue[LIMIT_QUEUE_NAME_BYTES + 1];
+    char queue[STORED_NAME_BYTES + 1];
     /* The node that runs the command stores its output in the next two fields. The
      * output may contain passwords. */
     struct blob *result; /* A JSON object. */
@@ -347,13 +347,12 @@ struct admin_fields {
  * requests before the login reply arrives, and they fail with FAILURE_NO_QUEUE if the
  * login is rejected. broker/link.h describes delivery to links. */
 struct link_fields {
-    /* The size of the queue name, or 0 if the client is not an AMQP link. */
-    uint8_t name_size;
-    char name[LIMIT_QUEUE_NAME_BYTES];
+    /* The size of `name`, or 0 if the client is not an AMQP link. */
+    uint16_t name_size;
+    char name[STORED_NAME_BYTES]; /* The stored name of the queue or topic. */
     struct actor actor;
     uint32_t key;        /* The number of the client's access key, or KEY_ANONYMOUS. */
     uint32_t generation; /* See struct credential. */
-    bool is_topic;       /* True if the client addressed the name as a topic. */
     bool may_create;     /* If set, the queue is created if it does not exist. */
     /* If set, messages are removed when they are delivered, without an ack. */
     bool is_presettled;

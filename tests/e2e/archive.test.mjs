@@ -163,9 +163,9 @@ test("a lagging node, a node with a quarantined log and a new node get the same 
 test("a backup includes the archives on request, and verify detects corruption in them", async () => {
   const backup = async (name, ...more) => (await t.json("backup", path(name), ...more)).queues.map((q) => [q.queue, q.archive_bytes]);
   const { bytes } = (await t.json("archive status")).topics[0];
-  assert.deepEqual((await backup("without"))[1], ["news", 0]);
-  assert.deepEqual((await backup("with", "--with-archive"))[1], ["news", bytes]);
-  assert.deepEqual(await backup("one", "--with-archive", "--queue", "cms"), [["news", bytes], ["cms.dlq", undefined], ["cms", undefined]]);
+  assert.deepEqual((await backup("without"))[1], ["topics/news", 0]);
+  assert.deepEqual((await backup("with", "--with-archive"))[1], ["topics/news", bytes]);
+  assert.deepEqual(await backup("one", "--with-archive", "--queue", "cms"), [["topics/news", bytes], ["cms.dlq", undefined], ["cms", undefined]]);
   assert.deepEqual(await backup("other", "--with-archive", "--queue", "demo"), [["demo", undefined]]);
   const original = readFileSync(path("with"));
   const begin = original.indexOf("HFARCHIV");

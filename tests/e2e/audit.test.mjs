@@ -58,7 +58,7 @@ test("A1 the audit log names the actor for every protocol", async () => {
     ["queue.delete", "pulled", "key", "app", "smq"],
     ["queue.create", "signed", "key", "app", "amqp"],
     ["queue.create", "open", "anonymous", undefined, "amqp"],
-    ["topic.create", "far", "key", "app", "wss"],
+    ["topic.create", "topics/far", "key", "app", "wss"],
   ]);
 });
 
@@ -72,7 +72,7 @@ test("A1 the audit log records the lifecycle of a key and a subscription, withou
   ctl("subscription", "delete", "brief", "--yes");
   assert.deepEqual(actions("audit", "brief"), ["key.create", "key.rotate", "key.delete", "subscription.create", "login.rotate",
     "subscription.filter", "subscription.pause", "subscription.resume", "subscription.delete"]);
-  for (const line of lines("audit", "news")) assert.match(line, /^\d+ [\d-]+T[\d:]+Z [a-z.]+ name=\w+ (topic=news )?by=user /);
+  for (const line of lines("audit", "news")) assert.match(line, /^\d+ [\d-]+T[\d:]+Z [a-z.]+ name=[\w/]+ (topic=news )?by=user /);
   const all = lines("audit", "--json", "--from", "1h ago").join();
   assert.match(all, /"kinds":"a,b","prefix":"sport\/"/);
   for (const secret of secrets) assert.ok(secret && !all.includes(secret));
@@ -83,7 +83,7 @@ test("A1 the audit log records the lifecycle of a key and a subscription, withou
 test("A1 a queue's administrator sees only that queue's events, and invalid queries are rejected", async () => {
   const admin = await cluster.admin();
   assert.deepEqual([...new Set((await admin.ask({ cmd: "audit" })).events.map((e) => e.name))], ["demo"]);
-  for (const bad of [{ after: -1 }, { count: 1001 }, { name: "" }, { name: "x".repeat(121) }, { to_ms: "now" }, { from_ms: 2000, to_ms: 1000 }, { subscribe: 1 }, { subscribe: true, name: "demo" }])
+  for (const bad of [{ after: -1 }, { count: 1001 }, { name: "" }, { name: "x".repeat(264) }, { to_ms: "now" }, { from_ms: 2000, to_ms: 1000 }, { subscribe: 1 }, { subscribe: true, name: "demo" }])
     assert.equal((await admin.ask({ cmd: "notifications", ...bad })).code, 650, JSON.stringify(bad));
   assert.throws(() => lines("audit", "--from", "noon"), /take a time like/);
   assert.throws(() => lines("audit", "--after", "x"), /takes an event number/);

@@ -33,7 +33,7 @@ test("queues, topics and subscriptions are listed with their kind and their appl
   const has = (q) => ["archive-days", "max-replays-per-day", "lease-secs", "dead-letter-queue"].filter((s) => s in q.settings).join(" ");
   assert.deepEqual(queues.slice(0, 4).map((q) => [q.queue, q.kind, has(q)]), [
     ["demo", "queue", "lease-secs dead-letter-queue"],
-    ["news", "topic", "archive-days"],
+    ["topics/news", "topic", "archive-days"],
     ["cms.dlq", "dlq", "lease-secs"],
     ["cms", "subscription", "max-replays-per-day lease-secs"],
   ]);
@@ -47,7 +47,7 @@ test("an invalid command fails with an explanation and changes nothing", async (
   const all = async () => [(await t.json("queue list")).queues.map((q) => q.settings), await t.json("subscription list")];
   const was = await all();
   for (const row of [
-    [5, /a subscription named 'cms' already exists/, "topic create cms"],
+    [5, /a topic named 'news' already exists/, "topic create news"],
     [2, /lease-secs does not apply to a topic/, "topic create t lease-secs=5"],
     [2, /archive-days does not apply to a queue/, "queue set demo archive-days=5"],
     [2, /dead-letter-queue does not apply to a subscription/, "queue set cms dead-letter-queue=demo"],
@@ -58,7 +58,7 @@ test("an invalid command fails with an explanation and changes nothing", async (
     [2, /each kind must have 1 to 64/, "subscription set cms lease-secs=7 --kinds a,,b"],
     [7, /key-mode can be changed only/, "subscription set app key-mode=none --kinds a"],
     [4, /no subscription 'news'/, "subscription delete news --yes"],
-    [7, /still has subscriptions \(2\)/, "queue delete news --yes"],
+    [7, /still has subscriptions \(2\)/, "topic delete news --yes"],
     [7, /delete the subscription instead/, "queue delete cms.dlq --yes"],
     [2, /requires --from/, "replay start --subscription cms"],
     [2, /invalid time.* with a zone/, "replay start --subscription cms --from 2026-11-09T10:00"],

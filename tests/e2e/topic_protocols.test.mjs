@@ -200,10 +200,9 @@ for (const protocol of EACH) {
 
 test("SQS and SMQ return specific errors for unsupported deletes, changes and redrives", async (t) => {
   setDuring(t, "max-redrives-per-day", 1, 0);
-  for (const queue of [topic, dlq]) {
-    await assert.rejects(sqs(queue, "DeleteQueue"), /400 UnsupportedOperation/);
-    await assert.rejects(http(smqRequest(everything, "DELETE", `/queues/${queue}`)), /400 InvalidArgument/);
-  }
+  await assert.rejects(sqs(topic, "DeleteQueue"), /400 QueueDoesNotExist/);
+  await assert.rejects(sqs(dlq, "DeleteQueue"), /400 UnsupportedOperation/);
+  await assert.rejects(http(smqRequest(everything, "DELETE", `/queues/${dlq}`)), /400 InvalidArgument/);
   await assert.rejects(sqs(sub, "SetQueueAttributes", { Attributes: { RedrivePolicy: "" } }), /400 UnsupportedOperation/);
   ctl("subscription", "pause", sub);
   await assert.rejects(redrive(dlq), /400 UnsupportedOperation/);

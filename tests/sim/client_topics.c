@@ -16,7 +16,7 @@ news_name(enum news_role role)
 const struct queue *
 news_queue(const struct state *state, enum news_role role)
 {
-    return state_queue_by_name(state, slice_from_text(news_name(role)));
+    return state_queue_or_topic(state, slice_from_text(news_name(role)));
 }
 
 /* --- The operator, which calls the leader directly and repeats lost changes --- */

@@ -28,7 +28,7 @@ put_topic(struct bytes *text, struct json_writer *w, const struct queue *q)
         messages += t->segments[i].count;
     command_time(t->since_ms, since);
     json_object_begin(w, NULL);
-    json_put_string(w, "topic", q->name);
+    json_put_string(w, "topic", name_plain_text(q->name));
     json_put_u64(w, "number", q->number);
     json_put_u64(w, "messages", messages);
     json_put_u64(w, "bytes", topic_archive_bytes(t));
@@ -38,7 +38,7 @@ put_topic(struct bytes *text, struct json_writer *w, const struct queue *q)
     bytes_printf(text,
                  "topic %s (number %u): %" PRIu64 " message%s since %s, %" PRIu64
                  " bytes in %u segment%s\n",
-                 q->name, q->number, messages, plural(messages), since,
+                 name_plain_text(q->name), q->number, messages, plural(messages), since,
                  topic_archive_bytes(t), t->count - t->first,
                  plural(t->count - t->first));
 }
@@ -59,14 +59,15 @@ put_lost(struct command *command, struct json_writer *w, struct segment_name nam
     command_time(s->first_ms, first);
     command_time(s->last_ms, last);
     json_object_begin(w, NULL);
-    json_put_string(w, "topic", q->name);
+    json_put_string(w, "topic", name_plain_text(q->name));
     json_put_string(w, "file", file);
     json_put_u64(w, "messages", s->count);
     json_put_u64(w, "first_ms", s->first_ms);
     json_put_u64(w, "last_ms", s->last_ms);
     json_object_end(w);
     bytes_printf(&command->text, "lost: %s, %u message%s of topic %s from %s to %s\n",
-                 file, s->count, plural(s->count), q->name, first, last);
+                 file, s->count, plural(s->count), name_plain_text(q->name), first,
+                 last);
 }
 
 static void
@@ -136,7 +137,7 @@ drop(struct command *command,
     command_time(last->last_ms, until);
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
-    json_put_string(&w, "topic", q->name);
+    json_put_string(&w, "topic", name_plain_text(q->name));
     json_put_u64(&w, "segments", count);
     json_put_u64(&w, "messages", messages);
     json_put_u64(&w, "last_ms", last->last_ms);
@@ -145,8 +146,8 @@ drop(struct command *command,
     bytes_printf(&command->text,
                  "%s %u segment%s of topic %s: %" PRIu64
                  " message%s, accepted until %s",
-                 is_dry ? "would drop" : "dropped", count, plural(count), q->name,
-                 messages, plural(messages), until);
+                 is_dry ? "would drop" : "dropped", count, plural(count),
+                 name_plain_text(q->name), messages, plural(messages), until);
     if (!is_dry)
         broker_drop_segments(replica_broker(command->node->replica), q->number, count);
     command_reply(command);
@@ -285,13 +286,13 @@ put_hash(struct verification *v, const struct queue *q, uint64_t end)
     for (size_t i = 0; i < sizeof digest; i++)
         (void)snprintf(hex + 2 * i, 3, "%02x", digest[i]);
     json_object_begin(w, NULL);
-    json_put_string(w, "topic", q->name);
+    json_put_string(w, "topic", name_plain_text(q->name));
     json_put_u64(w, "start", end - v->size_bytes);
     json_put_u64(w, "end", end);
     json_put_string(w, "sha256", hex);
     json_object_end(w);
     bytes_printf(&v->draft.text, "%s  %s, bytes %" PRIu64 " to %" PRIu64 "\n", hex,
-                 q->name, end - v->size_bytes, end);
+                 name_plain_text(q->name), end - v->size_bytes, end);
 }
 
 static bool

@@ -302,7 +302,7 @@ static void
 select_queues(struct backup *b, const char *name)
 {
     const struct state *s = replica_state(b->node->replica);
-    const struct queue *kept = state_queue_by_name(s, slice_from_text(name));
+    const struct queue *kept = state_queue_or_topic(s, slice_from_text(name));
     size_t count = 0;
     b->is_filtered = true;
     LIST_FOREACH (node, &s->queues) {

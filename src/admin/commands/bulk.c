@@ -24,7 +24,7 @@ struct bulk_job {
     uint32_t left;
     bool is_all;
     bool is_dry;
-    char queue[LIMIT_QUEUE_NAME_BYTES + 1];
+    char queue[STORED_NAME_BYTES + 1];
     struct filter_storage storage;
 };
 

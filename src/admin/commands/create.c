@@ -22,7 +22,10 @@
 struct creation {
     struct command *command;
     enum queue_kind kind;
-    const char *name;
+    const char *name; /* The name as the command has it. */
+    const char *
+        stored_name; /* The result of command_stored_name(), which can point to `buffer`. */
+    char buffer[STORED_NAME_BYTES + 1];
     bool is_declared;              /* True for a declare command. */
     struct subscription_spec spec; /* Queues and topics use only spec.queue. */
     /* The settings that were given in the command's arguments. */
@@ -44,7 +47,11 @@ describe_creation(const struct creation *c)
     json_put_string(&w, "kind", command_kind_name(c->kind));
     bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind),
                  c->name);
-    if (broker_is_host_label(slice_from_text(c->name))) {
+    /* A host name selects a topic only if no queue has the same name. */
+    const struct state *s = replica_state(command->node->replica);
+    bool is_hidden = c->kind == KIND_TOPIC &&
+                     state_queue_by_name(s, slice_from_text(c->name)) != NULL;
+    if (broker_is_host_label(slice_from_text(c->name)) && !is_hidden) {
         char host[320];
         (void)snprintf(host, sizeof host, "%s%s%s", c->name,
                        config->queue_domain[0] != '\0' ? "." : "",
@@ -52,8 +59,8 @@ describe_creation(const struct creation *c)
         json_put_string(&w, "host", host);
         bytes_printf(&command->text, "; its host name is %s", host);
     } else {
-        char path[LIMIT_QUEUE_NAME_BYTES + 2];
-        (void)snprintf(path, sizeof path, "/%s", c->name);
+        char path[STORED_NAME_BYTES + 2];
+        (void)snprintf(path, sizeof path, "/%s", c->stored_name);
         json_put_string(&w, "path", path);
         bytes_printf(&command->text, "; its address is wss://HOST:PORT%s", path);
     }
@@ -67,7 +74,7 @@ describe_creation(const struct creation *c)
         json_object_end(&w);
         bytes_printf(&command->text, "\n  %-10s  username %-*s  password %s",
                      command_role_name((enum login_role)i),
-                     (int)(strlen(c->name) + strlen("-subscriber")), c->names[i],
+                     (int)strlen(c->names[ROLE_SUBSCRIBER]), c->names[i],
                      c->passwords[i]);
     }
     json_object_end(&w);
@@ -96,7 +103,7 @@ create(struct creation *c)
     struct broker *b = replica_broker(n->replica);
     struct queue_spec *spec = &c->spec.queue;
     const char *tier = c->command->options.tier;
-    spec->name = slice_from_text(c->name);
+    spec->name = slice_from_text(c->stored_name);
     spec->tier = tier != NULL && strcmp(tier, "dev") == 0 ? TIER_DEV : TIER_STANDARD;
     memcpy(spec->logins, c->logins, sizeof spec->logins);
     node_queue_settings(n, spec->tier, spec->settings);
@@ -140,13 +147,14 @@ reply(const struct creation *c, unsigned code)
                        "'%.200s' is not a valid %s name: use 1 to %zu characters from "
                        "A-Z, a-z, 0-9, '-', '_' and '.'",
                        name, command_kind_name(c->kind),
-                       LIMIT_QUEUE_NAME_BYTES - suffix);
+                       c->kind == KIND_TOPIC ? TOPIC_NAME_BYTES
+                                             : LIMIT_QUEUE_NAME_BYTES - suffix);
     } else if (code == FAILURE_QUEUES) {
         command_refuse(
             command, code,
             "the cluster has the maximum number of queues: delete one first");
     } else if (code == FAILURE_RANGE) {
-        command_refuse_range(command, state_queue_by_name(s, c->spec.topic),
+        command_refuse_range(command, state_topic_by_name(s, c->spec.topic),
                              c->spec.from_ms, 0);
     } else {
         command_fail_code(command, code);
@@ -159,8 +167,10 @@ static bool
 read_subscription(struct command *command, struct subscription_spec *spec)
 {
     const struct options *o = &command->options;
+    char buffer[STORED_NAME_BYTES + 1];
     spec->topic = slice_from_text(o->topic);
-    return caller_require(command, ACCESS_TO_SET, o->topic) &&
+    return caller_require(command, ACCESS_TO_SET,
+                          command_stored_name(KIND_TOPIC, o->topic, buffer)) &&
            command_find(command, KIND_TOPIC, o->topic) != NULL &&
            command_read_filter(command, &spec->filter) &&
            command_read_time(command, o->from, &spec->from_ms);
@@ -173,8 +183,10 @@ read_creation(struct command *command, struct creation *c)
 {
     c->command = command;
     c->kind = command_noun_kind(command);
-    c->name = command->args[0];
-    return caller_require(command, ACCESS_ADMIN, c->name) &&
+    c->name =
+        c->kind == KIND_TOPIC ? name_plain_text(command->args[0]) : command->args[0];
+    c->stored_name = command_stored_name(c->kind, command->args[0], c->buffer);
+    return caller_require(command, ACCESS_ADMIN, c->stored_name) &&
            command_read_settings(command, c->kind, SETTINGS_TO_APPLY, &c->settings) &&
            (c->kind != KIND_SUBSCRIPTION || read_subscription(command, &c->spec));
 }
@@ -230,7 +242,7 @@ compare(struct command *command, const struct queue *q, enum queue_kind kind)
     if (!command_read_settings(command, kind, SETTINGS_TO_COMPARE, &set))
         return;
     bytes_printf(&command->text, "%s %s already exists and is unchanged",
-                 command_kind_name(kind), q->name);
+                 command_kind_name(kind), name_plain_text(q->name));
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_put_bool(&w, "created", false);
@@ -239,7 +251,8 @@ compare(struct command *command, const struct queue *q, enum queue_kind kind)
                    q->tier == TIER_DEV ? "dev" : "standard");
     if (kind == KIND_SUBSCRIPTION) {
         const struct filter *filter = &q->subscription->fields.filter;
-        compare_option(command, &w, "topic", o->topic, q->subscription->topic->name);
+        compare_option(command, &w, "topic", o->topic,
+                       name_plain_text(q->subscription->topic->name));
         compare_option(command, &w, "kinds", o->kinds, filter->kinds);
         compare_option(command, &w, "prefix", o->prefix, filter->prefix);
     }
@@ -263,14 +276,16 @@ void
 handle_declare(struct command *command)
 {
     const char *name = command->args[0];
-    const struct queue *q = state_queue_by_name(replica_state(command->node->replica),
-                                                slice_from_text(name));
     enum queue_kind kind = command_noun_kind(command);
+    char buffer[STORED_NAME_BYTES + 1];
+    const char *stored = command_stored_name(kind, name, buffer);
+    const struct queue *q = state_queue_by_name(replica_state(command->node->replica),
+                                                slice_from_text(stored));
     struct creation c = {.is_declared = true};
-    if (!caller_has(command, ACCESS_ANY, name))
+    if (!caller_has(command, ACCESS_ANY, stored))
         command_refuse(command, FAILURE_DENIED,
                        "the access key has no permission on '%.200s'", name);
-    else if (q == NULL && !caller_has(command, ACCESS_ADMIN, name))
+    else if (q == NULL && !caller_has(command, ACCESS_ADMIN, stored))
         command_refuse(command, FAILURE_DENIED,
                        "there is no %s '%.200s', and creating it requires the admin "
                        "permission on that name",

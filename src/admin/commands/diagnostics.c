@@ -131,8 +131,7 @@ put_monitored(struct command *command, struct report *r, const char *match)
     struct bytes words = {0};
     size_t start = json->size;
     bytes_put_u8(&words, command->caller != NULL);
-    bytes_put_block(&words,
-                    slice_of(match, strnlen(match, LIMIT_QUEUE_NAME_BYTES + 1)));
+    bytes_put_block(&words, slice_of(match, strnlen(match, STORED_NAME_BYTES + 1)));
     if (command->caller != NULL)
         access_rules_format(command->caller, &words);
     struct slice cache_key = slice_of(words.data, words.size);
@@ -350,7 +349,8 @@ handle_topic_inspect(struct command *command)
 static const struct queue *
 find_readable(struct command *command, const char *name)
 {
-    return caller_require(command, ACCESS_TO_READ, name)
+    const struct queue *q = command_lookup(command, name);
+    return caller_require(command, ACCESS_TO_READ, q != NULL ? q->name : name)
                ? command_find(command, KIND_QUEUE, name)
                : NULL;
 }

@@ -21,7 +21,7 @@ struct rotation {
     bool is_close;
     uint32_t keep_secs;
     struct record_login_set set;
-    char queue[LIMIT_QUEUE_NAME_BYTES + 1];
+    char queue[STORED_NAME_BYTES + 1];
     char username[LIMIT_USERNAME_BYTES + 1];
     char password[AUTH_PASSWORD_BYTES];
 };

@@ -125,8 +125,8 @@ handle_show(struct command *command)
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     put_queue(&w, command, q);
-    bytes_printf(&command->text, "%s %s (%s)", command_kind_name(kind), q->name,
-                 q->tier == TIER_DEV ? "dev" : "standard");
+    bytes_printf(&command->text, "%s %s (%s)", command_kind_name(kind),
+                 name_plain_text(q->name), q->tier == TIER_DEV ? "dev" : "standard");
     if (q->is_paused)
         bytes_printf(&command->text,
                      "\ndelivery is paused: 'queue resume %s' resumes it", q->name);
@@ -179,18 +179,27 @@ handle_queue_pause_or_resume(struct command *command)
 void
 handle_delete(struct command *command)
 {
-    const char *name = command->args[0];
-    const struct queue *q = command_find(command, command_noun_kind(command), name);
+    const struct queue *q =
+        command_find(command, command_noun_kind(command), command->args[0]);
     uint64_t batch = 0;
     if (q == NULL)
         return;
+    char stored[STORED_NAME_BYTES + 1]; /* The deletion can free q. */
+    const char *name = name_plain_text(memcpy(stored, q->name, sizeof stored));
+    if (q->topic != NULL && command_noun_kind(command) != KIND_TOPIC) {
+        command_refuse(command, FAILURE_NO_QUEUE,
+                       "there is no queue '%s': use 'topic delete' to delete the topic "
+                       "with that name",
+                       name);
+        return;
+    }
     enum queue_kind kind = command_kind_of(command, q);
     bool has_topic = kind == KIND_SUBSCRIPTION &&
                      caller_has(command, ACCESS_ADMIN, q->subscription->topic->name);
-    if (!has_topic && !caller_require(command, ACCESS_ADMIN, name))
+    if (!has_topic && !caller_require(command, ACCESS_ADMIN, stored))
         return;
     enum status st = broker_delete_queue(replica_broker(command->node->replica),
-                                         slice_from_text(name), &batch);
+                                         slice_from_text(stored), &batch);
     if (st == ST_OK) {
         bytes_printf(&command->text, "%s %s is deleted", command_kind_name(kind), name);
         command_wait_batch(command, batch);

@@ -85,11 +85,11 @@ command_put_setting(struct json_writer *w,
 static bool
 read_target(struct command *command, const char *name, uint64_t *ret_number)
 {
-    const struct state *s = replica_state(command->node->replica);
-    const struct queue *q = state_queue_by_name(s, slice_from_text(name));
+    const struct queue *q = command_lookup(command, name);
     if (name[0] != '\0' && !caller_require(command, ACCESS_PUBLISH, name))
         return false;
-    if (name[0] != '\0' && (q == NULL || strcmp(name, command->args[0]) == 0)) {
+    if (name[0] != '\0' &&
+        (q == NULL || (q->topic == NULL && strcmp(name, command->args[0]) == 0))) {
         command_fail(command, q == NULL ? EXIT_NOT_FOUND : EXIT_USAGE,
                      q == NULL ? "dead-letter-queue: there is no queue '%s'"
                                : "dead-letter-queue: '%s' is the queue itself; use an "
@@ -288,7 +288,9 @@ describe(struct command *command,
     broker_queue_live(replica_broker(command->node->replica), q, &live);
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
-    json_put_string(&w, command->argv[0], q->name);
+    json_put_string(&w, command->argv[0],
+                    command_noun_kind(command) == KIND_TOPIC ? name_plain_text(q->name)
+                                                             : q->name);
     if (filter != NULL)
         describe_filter(command, &w, &q->subscription->fields.filter, filter);
     json_object_begin(&w, "settings");

@@ -44,7 +44,7 @@ void command_protect_limits(struct record_settings_set *set,
 /* Updates filter from --kinds and --prefix, where present, and validates it. On
  * failure, sends an error reply, frees the command and returns false. */
 bool command_read_filter(struct command *command, struct filter *filter) MUST_USE;
-#define COMMAND_SETTING_BYTES (LIMIT_QUEUE_NAME_BYTES + 1)
+#define COMMAND_SETTING_BYTES (STORED_NAME_BYTES + 1)
 
 /* Formats a setting's value as a keyword, a number or a queue name. For
  * dead-letter-queue, an empty string means that dead letters stay in their own

@@ -31,7 +31,7 @@ archived(const struct topic *t)
 static void
 put_topic(struct json_writer *w, const struct queue *q)
 {
-    json_put_string(w, "topic", q->name);
+    json_put_string(w, "topic", name_plain_text(q->name));
     json_put_u64(w, "subscriptions", q->topic->subscription_count);
     json_put_u64(w, "published", q->topic->end.sequence - 1);
     json_put_u64(w, "archive_messages", archived(q->topic));
@@ -79,7 +79,7 @@ static void
 put_subscription(struct json_writer *w, const struct subscription *sub)
 {
     json_put_string(w, "subscription", sub->queue->name);
-    json_put_string(w, "topic", sub->topic->name);
+    json_put_string(w, "topic", name_plain_text(sub->topic->name));
     json_put_string(w, "state", subscription_state_name(sub));
     json_put_string(w, "kinds", sub->fields.filter.kinds);
     json_put_string(w, "prefix", sub->fields.filter.prefix);
@@ -115,15 +115,16 @@ command_show_subscription(struct command *command,
     put_subscription(w, sub);
     json_put_u64(w, "replays_today", replays);
     json_put_u64(w, "redrives_today", redrives);
-    bytes_printf(
-        &command->text,
-        "\ntopic %s, kinds %s, prefix %s"
-        "\n%s: lag %llu, missed %llu"
-        "\ntoday (UTC): replays %u, redrives %u",
-        sub->topic->name, f->filter.kinds[0] != '\0' ? f->filter.kinds : "(all)",
-        f->filter.prefix[0] != '\0' ? f->filter.prefix : "(none)",
-        subscription_state_name(sub), (unsigned long long)subscription_lag(sub),
-        (unsigned long long)f->missed, replays, redrives);
+    bytes_printf(&command->text,
+                 "\ntopic %s, kinds %s, prefix %s"
+                 "\n%s: lag %llu, missed %llu"
+                 "\ntoday (UTC): replays %u, redrives %u",
+                 name_plain_text(sub->topic->name),
+                 f->filter.kinds[0] != '\0' ? f->filter.kinds : "(all)",
+                 f->filter.prefix[0] != '\0' ? f->filter.prefix : "(none)",
+                 subscription_state_name(sub),
+                 (unsigned long long)subscription_lag(sub),
+                 (unsigned long long)f->missed, replays, redrives);
     show_latest(command, w, q, TASK_REPLAY);
     show_latest(command, w, q, TASK_REDRIVE);
 }
@@ -191,7 +192,8 @@ command_refuse_range(struct command *command,
     command_refuse(command, FAILURE_RANGE,
                    "the range begins at %s, which is %s: topic %s has %llu message%s "
                    "from %s up to now, %s",
-                   from, wrong, topic->name, (unsigned long long)archived(topic->topic),
+                   from, wrong, name_plain_text(topic->name),
+                   (unsigned long long)archived(topic->topic),
                    plural(archived(topic->topic)), since, now);
 }
 

@@ -30,7 +30,7 @@ type Client struct {
 	closeErr    error
 
 	mu               sync.Mutex
-	publishers       map[string]*publisher
+	publishers       map[target]*publisher
 	consumers        map[*consumer]struct{}
 	isClosing        bool
 	refusesPublishes bool
@@ -51,7 +51,7 @@ func Connect(ctx context.Context, options Options) (*Client, error) {
 	if _, err := config.runCommand(ctx, nil); err != nil {
 		return nil, err
 	}
-	c := &Client{config: config, publishers: map[string]*publisher{}, consumers: map[*consumer]struct{}{}}
+	c := &Client{config: config, publishers: map[target]*publisher{}, consumers: map[*consumer]struct{}{}}
 	c.closed, c.setClosed = context.WithCancelCause(context.Background())
 	return c, nil
 }
@@ -117,11 +117,11 @@ func (c *Client) beginPublish(to target) (*publisher, error) {
 	if c.refusesPublishes {
 		return nil, ErrClosed
 	}
-	if c.publishers[to.name] == nil {
-		c.publishers[to.name] = newPublisher(c, to)
+	if c.publishers[to] == nil {
+		c.publishers[to] = newPublisher(c, to)
 	}
 	c.publishing.Add(1)
-	return c.publishers[to.name], nil
+	return c.publishers[to], nil
 }
 
 // addConsumer registers a consumer, so that Close stops it.

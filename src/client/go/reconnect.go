@@ -38,6 +38,9 @@ func (t target) path() string {
 	if t.kind == "" {
 		return "/$control"
 	}
+	if t.kind == "topic" {
+		return "/topics/" + url.PathEscape(t.name)
+	}
 	return "/" + url.PathEscape(t.name)
 }
 

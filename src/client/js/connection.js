@@ -154,7 +154,8 @@ export class Reconnector {
   async #run() {
     const { urls, outageTimeout } = this.#config;
     const { signal } = this.#stopped;
-    const path = this.#target ? encodeURIComponent(this.#target.name) : "$control";
+    const prefix = this.#target?.kind === "topic" ? "topics/" : "";
+    const path = this.#target ? prefix + encodeURIComponent(this.#target.name) : "$control";
     let backoff = MIN_BACKOFF_MS;
     for (let attempt = Math.floor(Math.random() * 2 ** 16); !signal.aborted; attempt++) {
       this.#outageTimer ??= after(outageTimeout, () => this.stop(this.timeoutError(outageTimeout)));

@@ -35,8 +35,9 @@ class Connections {
 
   publisher(target) {
     if (!this.#acceptsPublishes) throw closedError();
-    if (!this.#publishers.has(target.name)) this.#publishers.set(target.name, new Publisher(this.config, target));
-    return this.#publishers.get(target.name);
+    const key = `${target.kind}/${target.name}`; // A queue and a topic can have the same name.
+    if (!this.#publishers.has(key)) this.#publishers.set(key, new Publisher(this.config, target));
+    return this.#publishers.get(key);
   }
 
   /** Starts a consumer, and resolves with its public handle when it has logged in. */

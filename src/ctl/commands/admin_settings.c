@@ -54,8 +54,9 @@ fetch_settings(struct admin *a, const struct options *o, const char *queue)
     login.queue = queue;
     *a = (struct admin){.options = o};
     json_object_init(&a->fields);
-    if (queue[0] == '\0' || queue[strspn(queue, NAME_CHARACTERS)] != '\0' ||
-        strlen(queue) > LIMIT_QUEUE_NAME_BYTES)
+    const char *plain = name_plain_text(queue);
+    if (plain[0] == '\0' || plain[strspn(plain, NAME_CHARACTERS)] != '\0' ||
+        strlen(plain) > TOPIC_NAME_BYTES)
         return ctl_fail(o, CTL_USAGE, "'%s' is not a valid queue name", queue);
     enum ctl_exit code = login_connect(&login, "admin", "", &a->client);
     if (code != CTL_DONE)

@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/now.h"
+#include "base/topic_name.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/terminal.h"
 #include "ctl/commands/commands.h"
@@ -28,7 +29,7 @@
 
 /* A queue's totals at the previous poll. */
 struct past {
-    char name[LIMIT_QUEUE_NAME_BYTES + 1];
+    char name[STORED_NAME_BYTES + 1];
     uint64_t received;
     uint64_t acked;
 };
@@ -116,7 +117,7 @@ rates_of(struct top *t, const struct json_object *q)
     uint64_t received = reply_u64(q, "received_total");
     uint64_t acked = reply_u64(q, "acked_total");
     struct top_rates r = {.is_known = false};
-    if (name.size == 0 || name.size > LIMIT_QUEUE_NAME_BYTES ||
+    if (name.size == 0 || name.size > STORED_NAME_BYTES ||
         t->next_count == LIMIT_QUEUES)
         return r;
     struct past *now = &t->next[t->next_count++];

@@ -134,25 +134,28 @@ amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct reply *
 /* --- Attach request --- */
 
 static struct amqp_error
-read_address(struct slice address, struct amqp_link *link)
+read_address(struct slice address, struct amqp_link *link, struct slice *ret_name)
 {
-    link->is_topic = slice_begins_with(address, "topics/");
+    link->is_topic = name_is_topic(address);
     if (!(link->is_topic || slice_begins_with(address, "queues/")) ||
         address.size == PREFIX_BYTES)
         return AMQP_ERROR_OF("not-found",
                              "The address must be queues/NAME or topics/NAME.");
     struct slice name =
         slice_of(address.data + PREFIX_BYTES, address.size - PREFIX_BYTES);
-    if (name.size > LIMIT_QUEUE_NAME_BYTES || memchr(name.data, 0, name.size) != NULL)
+    if (name.size > (link->is_topic ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES) ||
+        memchr(name.data, 0, name.size) != NULL || name_is_topic(name))
         return amqp_error_of(FAILURE_NAME);
-    memcpy(link->queue, name.data, name.size);
+    *ret_name = link->is_topic ? address : name;
     return AMQP_NO_ERROR;
 }
 
-/* Stores the name of the addressed queue in the link. Returns an error if the address
+/* Sets *ret_name to the stored name of the addressed queue or topic, borrowed from the attach frame. Returns an error if the address
  * is invalid or the client requests an unsupported feature. */
 static struct amqp_error
-read_our_end(const struct attach *attach, struct amqp_link *link)
+read_our_end(const struct attach *attach,
+             struct amqp_link *link,
+             struct slice *ret_name)
 {
     struct amqp_fields f = amqp_fields_of(&attach->ours);
     if (attach->ours.descriptor == AMQP_COORDINATOR)
@@ -175,7 +178,7 @@ read_our_end(const struct attach *attach, struct amqp_link *link)
     }
     if (f.is_bad)
         return AMQP_ERROR_OF("decode-error", "The source or target is malformed.");
-    return read_address(address.data, link);
+    return read_address(address.data, link, ret_name);
 }
 
 struct amqp_error
@@ -192,7 +195,7 @@ amqp_link_denial(const struct amqp_link *link)
  * queue, which only the broker knows. link->verdict therefore gets the results for both
  * cases, and the broker makes the final decision. */
 static bool
-is_permitted(const struct amqp *a, struct amqp_link *link)
+is_permitted(const struct amqp *a, struct amqp_link *link, struct slice name)
 {
     if (a->identity.id_size == 0)
         return true;
@@ -200,13 +203,15 @@ is_permitted(const struct amqp *a, struct amqp_link *link)
     const struct access_key *key =
         access_key_of(a->context->keys, a->identity.credential);
     return key != NULL &&
-           access_check(key, slice_from_text(link->queue),
-                        link->is_producer ? ACCESS_PUBLISH : ACCESS_CONSUME,
+           access_check(key, name, link->is_producer ? ACCESS_PUBLISH : ACCESS_CONSUME,
                         &link->verdict);
 }
 
 static void
-send_broker_login(struct amqp *a, struct amqp_link *link, struct slice performative)
+send_broker_login(struct amqp *a,
+                  struct amqp_link *link,
+                  struct slice name,
+                  struct slice performative)
 {
     struct request *r = amqp_link_request(a, link, RPC_LOGIN, slice_of(NULL, 0), 0);
     if (r == NULL)
@@ -214,8 +219,8 @@ send_broker_login(struct amqp *a, struct amqp_link *link, struct slice performat
     struct link_fields *fields = &r->login->link;
     struct client_identity *identity = &r->login->identity;
     r->login->role = link->is_producer ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
-    fields->name_size = (uint8_t)strlen(link->queue);
-    memcpy(fields->name, link->queue, fields->name_size);
+    fields->name_size = (uint16_t)name.size;
+    memcpy(fields->name, name.data, name.size);
     actor_set(&fields->actor, a->identity.id_size > 0 ? ACTOR_KEY : ACTOR_ANONYMOUS,
               VIA_AMQP, slice_of(a->identity.id, a->identity.id_size));
     IDENTITY_SET(identity->access_key, slice_of(a->identity.id, a->identity.id_size));
@@ -224,7 +229,6 @@ send_broker_login(struct amqp *a, struct amqp_link *link, struct slice performat
     fields->key = a->identity.id_size > 0 ? a->identity.credential.key : KEY_ANONYMOUS;
     fields->generation = a->identity.credential.generation;
     fields->verdict = link->verdict;
-    fields->is_topic = link->is_topic;
     fields->may_create = a->context->options.may_create;
     fields->is_presettled = link->is_presettled;
     /* A presettled message needs no acknowledgement, so it counts against its queue's
@@ -272,11 +276,12 @@ amqp_on_attach(struct amqp *a,
         link->delivery_count = attach.delivery_count;
     else
         link->max_message_bytes = attach.max_message_bytes;
-    error = read_our_end(&attach, link);
-    if (error.condition == NULL && !is_permitted(a, link))
+    struct slice name = {NULL, 0};
+    error = read_our_end(&attach, link, &name);
+    if (error.condition == NULL && !is_permitted(a, link, name))
         error = amqp_link_denial(link);
     if (error.condition == NULL)
-        send_broker_login(a, link, performative->encoded);
+        send_broker_login(a, link, name, performative->encoded);
     else
         send_attach_reply(a, link, &attach, error);
 }

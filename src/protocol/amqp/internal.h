@@ -90,7 +90,6 @@ struct amqp_link {
     /* The maximum message size that the receiving end of the link accepts, or 0 for no
      * limit. */
     uint64_t max_message_bytes;
-    char queue[LIMIT_QUEUE_NAME_BYTES + 1];
     /* The result of the permission check that was sent to the broker when the link
      * logged in. */
     struct access_verdict verdict;

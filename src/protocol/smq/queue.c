@@ -151,10 +151,10 @@ smq_queue_delete_respond(struct smq_response_state *a, struct api_request *api_r
 
 /* --- Listing --- */
 
-/* Copies a header value to out, which has API_NAME_BYTES bytes. Returns false and sets
+/* Copies a header value to out, which has at least API_NAME_BYTES bytes. Returns false and sets
  * a->fault if the value is too long. */
 static bool
-use_name(struct smq_request_state *a, const char *header, char *out, uint8_t *ret_size)
+use_name(struct smq_request_state *a, const char *header, char *out, uint16_t *ret_size)
 {
     struct slice value = http_header(a->x->request, header);
     if (value.size > API_NAME_BYTES) {
@@ -162,7 +162,7 @@ use_name(struct smq_request_state *a, const char *header, char *out, uint8_t *re
             &(struct smq_range){header, 0, API_NAME_BYTES, " characters"});
         return false;
     }
-    *ret_size = (uint8_t)value.size;
+    *ret_size = (uint16_t)value.size;
     if (value.size > 0)
         memcpy(out, value.data, value.size);
     return true;

@@ -187,7 +187,7 @@ read_event_filter(struct request_parser *p, struct event_query *query)
     if (m != NULL) {
         if (!field_text(p, m, sizeof query->name, &name) || name.size == 0)
             return false;
-        query->name_size = (uint8_t)name.size;
+        query->name_size = (uint16_t)name.size;
         memcpy(query->name, name.data, name.size);
     }
     return read_optional(p, "from_ms", &query->from_ms) &&

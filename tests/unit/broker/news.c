@@ -11,7 +11,7 @@
 struct queue *
 news_queue(struct news *n, const char *name)
 {
-    return state_queue_by_name(n->w.state, slice_from_text(name));
+    return state_queue_or_topic(n->w.state, slice_from_text(name));
 }
 
 void
@@ -19,8 +19,10 @@ news_set(struct news *n, const char *name, enum setting_id id, uint64_t value)
 {
     uint64_t batch;
     struct record_settings_set change = {.count = 1, .items = {{id, value}}};
-    ck_assert_int_eq(
-        broker_set_settings(n->w.b, slice_from_text(name), &change, &batch), ST_OK);
+    ck_assert_int_eq(broker_set_settings(n->w.b,
+                                         slice_from_text(news_queue(n, name)->name),
+                                         &change, &batch),
+                     ST_OK);
 }
 
 unsigned

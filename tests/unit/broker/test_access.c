@@ -65,19 +65,36 @@ START_TEST(permissions_are_the_union_of_all_matching_rules)
 }
 END_TEST
 
+START_TEST(a_pattern_can_be_limited_to_queues_or_topics)
+{
+    static const char rules[] =
+        "news:inspect topics/news:publish queues/n*:consume top*:manage";
+    ck_assert_uint_eq(permissions_on(rules, "news"), ACCESS_INSPECT | ACCESS_CONSUME);
+    ck_assert_uint_eq(permissions_on(rules, "topics/news"),
+                      ACCESS_INSPECT | ACCESS_PUBLISH);
+    ck_assert_uint_eq(permissions_on(rules, "topics/other"), 0);
+    /* Only the pattern * grants permissions on the cluster. */
+    ck_assert_uint_eq(permissions_on("queues/*:admin topics/*:admin", "*"), 0);
+    ck_assert_uint_eq(permissions_on("queues/*:admin topics/*:admin", ""), 0);
+}
+END_TEST
+
 START_TEST(rules_are_formatted_in_canonical_form)
 {
     struct access_key key = {0};
     const char *error = NULL;
     struct bytes out = {0};
     ck_assert_int_eq(
-        access_rules_parse(slice_from_text("  a.b_C-9:consume,publish,consume"
-                                           "   *:admin "),
-                           &key, &error),
+        access_rules_parse(
+            slice_from_text("  a.b_C-9:consume,publish,consume"
+                            "   *:admin topics/*:manage queues/q:inspect "),
+            &key, &error),
         ST_OK);
     access_rules_format(&key, &out);
-    ck_assert(slice_equal(slice_of(out.data, out.size),
-                          slice_from_text("a.b_C-9:publish,consume *:admin")));
+    ck_assert(slice_equal(
+        slice_of(out.data, out.size),
+        slice_from_text(
+            "a.b_C-9:publish,consume *:admin topics/*:manage queues/q:inspect")));
     bytes_fini(&out);
 }
 END_TEST
@@ -96,6 +113,8 @@ START_TEST(an_invalid_rule_is_reported_and_changes_nothing)
         "a*b:admin",
         "a b:publish",
         "a/b:admin",
+        "topics/:admin",
+        "queues/topics/a:admin",
         "a::publish",
         "a:all",
         "**:publish",
@@ -122,13 +141,12 @@ START_TEST(patterns_and_rules_have_size_limits)
     struct access_key key;
     const char *error;
     memset(text, 'a', sizeof text);
-    memcpy(text + ACCESS_PATTERN_BYTES, ":admin", 6);
+    memcpy(text + TOPIC_NAME_BYTES, ":admin", 6);
     ck_assert_int_eq(
-        access_rules_parse(slice_of(text, ACCESS_PATTERN_BYTES + 6), &key, &error),
-        ST_OK);
-    memcpy(text + ACCESS_PATTERN_BYTES, "a:admin", 7);
+        access_rules_parse(slice_of(text, TOPIC_NAME_BYTES + 6), &key, &error), ST_OK);
+    memcpy(text + TOPIC_NAME_BYTES, "a:admin", 7);
     ck_assert_int_eq(
-        access_rules_parse(slice_of(text, ACCESS_PATTERN_BYTES + 7), &key, &error),
+        access_rules_parse(slice_of(text, TOPIC_NAME_BYTES + 7), &key, &error),
         ST_INVALID);
     memset(text, ' ', sizeof text);
     memcpy(text, "a:admin", 7);
@@ -364,6 +382,7 @@ suite_access(void)
     TCase *tcase = tcase_create("access");
     tcase_add_test(tcase, a_key_is_found_only_by_its_exact_id);
     tcase_add_test(tcase, permissions_are_the_union_of_all_matching_rules);
+    tcase_add_test(tcase, a_pattern_can_be_limited_to_queues_or_topics);
     tcase_add_test(tcase, rules_are_formatted_in_canonical_form);
     tcase_add_test(tcase, an_invalid_rule_is_reported_and_changes_nothing);
     tcase_add_test(tcase, patterns_and_rules_have_size_limits);

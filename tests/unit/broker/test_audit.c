@@ -24,7 +24,7 @@ static const struct viewer OPERATOR = {.is_operator = true};
 static struct queue *
 named(struct world *w, const char *name)
 {
-    return state_queue_by_name(w->state, slice_from_text(name));
+    return state_queue_or_topic(w->state, slice_from_text(name));
 }
 
 static void
@@ -368,10 +368,10 @@ START_TEST(N1_a_trimmed_archive_and_missed_messages_are_notified)
         advance(&w, 1);
         broker_set_free_space(w.b, STORE_ARCHIVE, (struct disk_space){0});
     }
-    expect(notifications(&w), 1, "'archive.trimmed','name':'news'");
+    expect(notifications(&w), 1, "'archive.trimmed','name':'topics/news'");
     fail_over(&w);
     advance(&w, 600000);
-    expect(notifications(&w), 1, "'archive.trimmed','name':'news'");
+    expect(notifications(&w), 1, "'archive.trimmed','name':'topics/news'");
     expect(notifications(&w), 1, "'subscription.missed','name':'demo'");
     fixture_end(&w);
 }

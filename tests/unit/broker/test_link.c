@@ -367,7 +367,7 @@ exists_after(const char *queue, int hours)
         world_tick(&w, 3600 * 1000);
         drain_output();
     }
-    return state_queue_by_name(w.state, slice_from_text(queue)) != NULL;
+    return state_queue_or_topic(w.state, slice_from_text(queue)) != NULL;
 }
 
 START_TEST(a_queue_is_created_on_use_and_deleted_after_an_idle_day)

@@ -91,7 +91,7 @@ START_TEST(a_refusal_changes_nothing)
                       FAILURE_TOPIC_FILTER);
     ck_assert_uint_eq(news_subscribe(&n, "a", ALL, n.w.wall_ms + 5000), FAILURE_RANGE);
     ck_assert_uint_eq(news_publish(&n, "a,b", "", 1), FAILURE_LABELS);
-    ck_assert_int_eq(delete_named("news"), ST_CONFLICT);
+    ck_assert_int_eq(delete_named("topics/news"), ST_CONFLICT);
     ck_assert_int_eq(delete_named("demo.dlq"), ST_CONFLICT);
     ck_assert_uint_eq(broker_open_bytes(n.w.b), 0);
 }
@@ -130,7 +130,7 @@ START_TEST(a_leader_rolls_back_uncommitted_topic_changes)
     news_publish(&n, "", "", 10);
     ck_assert_int_eq(delete_named("demo"), ST_OK);
     ck_assert_int_eq(delete_named("other"), ST_OK);
-    ck_assert_int_eq(delete_named("news"), ST_OK);
+    ck_assert_int_eq(delete_named("topics/news"), ST_OK);
     world_stop(&n.w);
     world_lead(&n.w);
     news_publish_many(&n, 1);

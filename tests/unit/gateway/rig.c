@@ -21,8 +21,8 @@ rig_replica(int node)
 struct queue *
 rig_queue(int node)
 {
-    return state_queue_by_name(replica_state(rig_replica(node)),
-                               slice_from_text("demo"));
+    return state_queue_or_topic(replica_state(rig_replica(node)),
+                                slice_from_text("demo"));
 }
 
 const struct gateway_status *

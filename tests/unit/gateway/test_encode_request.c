@@ -78,7 +78,8 @@ fill_publish(struct publish_fields *p)
         slice_from_text("{\"a\":\"b\"}"),
         slice_from_text("dedup"),
         {slice_from_text("kind"), slice_from_text("some/path")}};
-    p->fields = (struct message_fields){1, 0, 2, 3, 4, 5, 6, 0, 0, 3, 2, 16, 1, 1, 7};
+    p->fields =
+        (struct message_fields){1, 0, 2, 3, FORM_SNS, 4, 5, 6, 0, 0, 3, 2, 16, 1, 1, 7};
     ck_assert(publish_set_parts(p, &parts) && p->kind_size > 0 && p->path_size > 0);
     p->has_bad_labels = p->uses_default_durability = p->uses_default_delay = true;
     p->counted_bytes = 400;
@@ -108,8 +109,7 @@ expect_body(struct publish_fields *original, struct publish_fields *decoded)
 START_TEST(a_login_round_trips)
 {
     static const struct login_fields sample = {
-        .link =
-            {4, "name", ACTOR, 7, 8, true, true, true, {ACCESS_ANY, true, true, true}},
+        .link = {4, "name", ACTOR, 7, 8, true, true, {ACCESS_ANY, true, true, true}},
         .identity = {VIA_COUNT - 1, "[::1]:2", "name", "library/1", "key"},
         .queue = UINT32_MAX,
         .source = {6, 1, 2, 3, 4, 5, 6, 7, 8},
@@ -231,7 +231,9 @@ fill_queue_fields(struct api_request *api_request)
         .id_size = 2,
         .id = "id",
         .rule_count = ACCESS_RULES,
-        .rules = {{1, true, 31, "a"}, [ACCESS_RULES - 1] = {2, false, 1, "bc"}}};
+        .rules = {{0, 1, ACCESS_ONLY_TOPICS, true, 31},
+                  [ACCESS_RULES - 1] = {1, 2, ACCESS_ONLY_QUEUES, false, 1}},
+        .patterns = "abc"};
     api_request->actor = actor;
     api_request->has_dead_letter_queue = true;
     for (; api_request->setting_count < SETTING_COUNT - 1;
@@ -243,8 +245,8 @@ fill_queue_fields(struct api_request *api_request)
             UINT64_MAX - api_request->setting_count;
     }
     memset(api_request->target, 't', api_request->target_size = API_NAME_BYTES);
-    memset(api_request->prefix, 'p', api_request->prefix_size = API_NAME_BYTES);
-    memset(api_request->after, 'a', api_request->after_size = API_NAME_BYTES);
+    memset(api_request->prefix, 'p', api_request->prefix_size = STORED_NAME_BYTES);
+    memset(api_request->after, 'a', api_request->after_size = STORED_NAME_BYTES);
     api_request->count = API_LIST_COUNT;
     api_request->viewer = mem_copy(&viewer, sizeof viewer);
     api_request->rate = 500;

@@ -35,7 +35,8 @@ teardown(void)
 static struct queue *
 topic(void)
 {
-    return state_queue_by_name(replica_state(leader->replica), slice_from_text("news"));
+    return state_queue_or_topic(replica_state(leader->replica),
+                                slice_from_text("news"));
 }
 
 /* Publishes count messages, and creates the topic if necessary. Nothing commits until
@@ -151,7 +152,7 @@ START_TEST(a_node_evicts_unreceived_messages_only_if_a_majority_keeps_them)
     settings_defaults(TIER_STANDARD, 1u << 30, spec.queue.settings);
     publish(0);
     ck_assert_uint_eq(broker_create_subscription(b, &spec), 0);
-    const struct queue *q = state_queue_by_name(b->state, spec.queue.name);
+    const struct queue *q = state_queue_or_topic(b->state, spec.queue.name);
     ck_assert_uint_eq(broker_set_paused(b, q, true), 0);
     publish(7);
     three_run(&t, 2 * STORAGE_STALLED_MS);

@@ -14,7 +14,7 @@ from ._message import Message
 from ._options import ClientOptions, Options, logger, read_options, to_seconds
 from ._outgoing import Body, Outgoing, PublishOptions
 from ._publisher import Publisher
-from ._reconnector import Cluster
+from ._reconnector import TOPIC_PREFIX, Cluster
 from ._signals import stop_on_signals
 from ._threads import call_on_loop
 
@@ -57,6 +57,8 @@ class AsyncConsumer:
 class AsyncTopic:
     """A handle for publishing to a topic. Creating a handle costs nothing, and it needs no closing."""
 
+    _prefix = TOPIC_PREFIX
+
     def __init__(self, client: "AsyncClient", name: str) -> None:
         self.name = check_name(name)
         self._client = client
@@ -80,7 +82,7 @@ class AsyncTopic:
 
         Waits only while max_pending publishes are unconfirmed. Messages are stored in the order of the calls.
         """
-        return await self._client._publisher(self.name).submit(body, options, timeout)
+        return await self._client._publisher(self._prefix + self.name).submit(body, options, timeout)
 
     async def publish_many(
         self, messages: Iterable[Body | Outgoing], *, timeout: float | None = None, **options: Unpack[PublishOptions]
@@ -91,11 +93,13 @@ class AsyncTopic:
         PublishManyError, which has the outcome of every message.
         """
         check(not isinstance(messages, str | bytes | dict), "publish_many needs a list of messages, not one message")
-        return await self._client._publisher(self.name).publish_many(messages, options, timeout)
+        return await self._client._publisher(self._prefix + self.name).publish_many(messages, options, timeout)
 
 
 class AsyncQueue(AsyncTopic):
     """A handle for a queue or a subscription. Creating a handle costs nothing, and it needs no closing."""
+
+    _prefix = ""
 
     async def consume(
         self,

@@ -16,7 +16,7 @@ from ._connection import Connection, Frame, to_json
 from ._errors import Code, HoldfastError, PublishManyError
 from ._options import to_seconds
 from ._outgoing import Body, Outgoing, PublishOptions, to_frame
-from ._reconnector import Cluster, Reconnector
+from ._reconnector import TOPIC_PREFIX, Cluster, Reconnector
 from ._tracing import trace_publish
 
 MAX_IN_FLIGHT = 4096  # the number of publishes per producer for which the server can recognize a retry
@@ -41,7 +41,8 @@ class _Entry:
 class Publisher:
     def __init__(self, cluster: Cluster, name: str) -> None:
         self._cluster = cluster
-        self._name = name
+        self._path = name  # The name of a topic starts with TOPIC_PREFIX.
+        self._name = name.removeprefix(TOPIC_PREFIX)
         self._loop = asyncio.get_running_loop()
         self._reconnector: Reconnector | None = None
         self._connection: Connection | None = None
@@ -76,7 +77,7 @@ class Publisher:
         self._pending[entry] = self._unsent[entry] = None
         self._is_idle.clear()
         if not self._reconnector:
-            self._reconnector = Reconnector(self._cluster, self._name, self)
+            self._reconnector = Reconnector(self._cluster, self._path, self)
             self._reconnector.done.add_done_callback(self._on_stopped)
         self._send()
         return entry.result

@@ -25,6 +25,7 @@ MIN_BACKOFF_SECS = 0.1
 MAX_BACKOFF_SECS = 3.0
 RESUME_BACKOFF_SECS = 0.5  # the delay after a refused resume is short, because the refusal shows that the node is up
 STABLE_SECS = 5  # a connection that lasted this long resets the backoff
+TOPIC_PREFIX = "topics/"  # distinguishes a topic from a queue with the same name
 WARN_AFTER_SECS = 5  # failed connection attempts are logged as a warning when they have lasted this long
 WARNING_INTERVAL_SECS = 60
 DECLARE_PROPAGATION_SECS = 5  # the time that another node may need to learn of a declared queue
@@ -71,7 +72,9 @@ class Role(Protocol):
 
 
 class Reconnector:
-    """Connects to the named queue, or to the control path if the name is None.
+    """Connects to the named queue or topic, or to the control path if the name is None.
+
+    The name of a topic starts with TOPIC_PREFIX.
 
     The result of the task `done` is the error that stopped the Reconnector, or None after a normal stop.
     """
@@ -79,9 +82,10 @@ class Reconnector:
     def __init__(self, cluster: Cluster, queue: str | None, role: Role) -> None:
         self.last_reason = "no response"
         self._cluster = cluster
-        self._queue = queue
+        self._kind = "topic" if queue and queue.startswith(TOPIC_PREFIX) else "queue"
+        self._queue = queue and queue.removeprefix(TOPIC_PREFIX)
         self._role = role
-        self._label = "the cluster" if queue is None else repr(queue)
+        self._label = "the cluster" if queue is None else repr(self._queue)
         self._loop = asyncio.get_running_loop()
         self._attempt = cluster.first_attempt
         self._connection: Connection | None = None
@@ -111,7 +115,8 @@ class Reconnector:
 
     async def _run(self) -> HoldfastError | None:
         options, backoff = self._cluster.options, MIN_BACKOFF_SECS
-        path = CONTROL_PATH if self._queue is None else quote(self._queue, safe="")
+        prefix = TOPIC_PREFIX if self._kind == "topic" else ""
+        path = CONTROL_PATH if self._queue is None else prefix + quote(self._queue, safe="")
         while not self._stopped.done():
             if not self._outage_timer:
                 self._outage_timer = self._loop.call_later(options.outage_timeout, self._on_outage_timeout)
@@ -154,7 +159,8 @@ class Reconnector:
         elif error.code == Code.NOT_PERMITTED and self._queue:
             reason = f"{key} is not permitted to use {self._label}: {error.reason}"
         elif error.code == Code.NO_SUCH_QUEUE and self._queue:
-            reason = f"the queue {self._label} does not exist: create it with client.declare_queue({self._label})"
+            declare = f"client.declare_{self._kind}({self._label})"
+            reason = f"the {self._kind} {self._label} does not exist: create it with {declare}"
         elif error.code == INVALID_CAPACITY:
             reason = f"concurrency (times max_size for batches) exceeds the max-subscriber-capacity of {self._label}"
         else:

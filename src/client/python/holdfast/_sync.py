@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from typing import Any, Self, TypeVar, Unpack
 
-from ._async import AsyncClient, AsyncConsumer, check_name, check_not_in_handler
+from ._async import AsyncClient, AsyncConsumer, AsyncTopic, check_name, check_not_in_handler
 from ._background import Background, process_identity
 from ._control import Setting
 from ._errors import check
@@ -57,6 +57,9 @@ class Topic:
     def __repr__(self) -> str:
         return f"<holdfast.{type(self).__name__} {self.name!r}>"
 
+    def _handle(self, client: AsyncClient) -> AsyncTopic:
+        return client.queue(self.name) if isinstance(self, Queue) else client.topic(self.name)
+
     def publish(self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]) -> str:
         """Publishes a message, and returns its id when the cluster has confirmed it.
 
@@ -64,7 +67,7 @@ class Topic:
         publish_timeout, which is 10 seconds by default. Raises HoldfastError on failure. After a timeout, the message
         may or may not be stored.
         """
-        return self._client._call(lambda client: client.topic(self.name).publish(body, timeout=timeout, **options))
+        return self._client._call(lambda client: self._handle(client).publish(body, timeout=timeout, **options))
 
     def submit(
         self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]
@@ -76,7 +79,7 @@ class Topic:
         """
 
         async def start(client: AsyncClient) -> concurrent.futures.Future[str]:
-            return _to_thread_future(self.name, await client.topic(self.name).submit(body, timeout=timeout, **options))
+            return _to_thread_future(self.name, await self._handle(client).submit(body, timeout=timeout, **options))
 
         return self._client._call(start)
 
@@ -92,7 +95,7 @@ class Topic:
         # The iteration happens in the caller's thread, because it may block or use that thread's database connection.
         items = list(messages)
         return self._client._call(
-            lambda client: client.topic(self.name).publish_many(items, timeout=timeout, **options)
+            lambda client: self._handle(client).publish_many(items, timeout=timeout, **options)
         )
 
 
