@@ -11,7 +11,6 @@
 #include "broker/internal.h"
 #include "broker/metadata.h"
 #include "broker/operate.h"
-#include "broker/policy.h"
 
 #include <string.h>
 
@@ -110,15 +109,45 @@ is_target_denied(const struct broker *b,
         state_queue_by_name(b->state, slice_of(request->target, request->target_size));
     if (q != NULL && q->settings[SETTING_DEAD_LETTER_QUEUE] == target->number)
         return false;
-    return !policy_allows_source(
-        metadata_attribute(metadata_slice(target->metadata), METADATA_REDRIVE_ALLOW),
-        queue_name(request));
+    return !broker_allows_dead_letters(target, queue_name(request));
 }
 
 static struct slice
 changes_of(const struct api_request *request)
 {
     return slice_of(request->changes.data, request->changes.size);
+}
+
+/* Computes the metadata that the request gives q, or a new queue if q is NULL. Works like
+ * broker_metadata_prepare(), and also enforces the rule of SQS that a throughput limit for each
+ * message group requires deduplication within each group. */
+static unsigned
+prepare_metadata(const struct broker *b,
+                 const struct queue *q,
+                 const struct api_request *request,
+                 struct bytes *ret_map)
+{
+    const uint64_t *settings = q != NULL ? q->settings : b->queue_settings;
+    uint64_t scope = settings[SETTING_DEDUP_SCOPE];
+    unsigned code = broker_metadata_prepare(b, q, changes_of(request), ret_map);
+    if (code != 0)
+        return code;
+    struct slice limit = metadata_attribute(slice_of(ret_map->data, ret_map->size),
+                                            METADATA_THROUGHPUT_LIMIT);
+    /* An operator may have changed the setting directly. That must not block other changes. */
+    bool is_affected =
+        q == NULL || !slice_equal(limit, metadata_attribute(metadata_slice(q->metadata),
+                                                            METADATA_THROUGHPUT_LIMIT));
+    for (unsigned i = 0; i < request->setting_count; i++) {
+        if (request->settings[i].id == SETTING_DEDUP_SCOPE) {
+            scope = request->settings[i].value;
+            is_affected = true;
+        }
+    }
+    return is_affected && scope != DEDUP_SCOPE_KEY &&
+                   slice_equal(limit, slice_from_text(METADATA_PER_GROUP))
+               ? FAILURE_THROUGHPUT_LIMIT
+               : 0;
 }
 
 unsigned
@@ -150,7 +179,7 @@ create_new(struct broker *b, struct api_request *request, uint64_t *ret_batch)
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
     for (unsigned i = 0; i < request->setting_count; i++)
         spec.settings[request->settings[i].id] = request->settings[i].value;
-    unsigned code = broker_metadata_prepare(b, NULL, changes_of(request), &map);
+    unsigned code = prepare_metadata(b, NULL, request, &map);
     if (code == 0) {
         batch_pin(b);
         enum status st = broker_create_queue(b, &spec, ret_batch);
@@ -199,7 +228,7 @@ api_queue_change(struct broker *b,
         set.items[set.count].id = request->settings[set.count].id;
         set.items[set.count].value = request->settings[set.count].value;
     }
-    unsigned code = broker_metadata_prepare(b, q, changes_of(request), &map);
+    unsigned code = prepare_metadata(b, q, request, &map);
     bool changes_map = code == 0 && !slice_equal(slice_of(map.data, map.size),
                                                  metadata_slice(q->metadata));
     *ret_batch = batch_required_for_read(b);

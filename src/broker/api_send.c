@@ -44,8 +44,8 @@ find_first(const struct broker *b, const struct queue *q, const struct api_send 
 {
     return send->dedup_size == 0
                ? NULL
-               : dedup_find(q, slice_of(send->dedup, send->dedup_size),
-                            b->clock.time_ms);
+               : publish_find_original(b, q, &send->publish,
+                                       slice_of(send->dedup, send->dedup_size));
 }
 
 /* Charges the request's messages, except duplicates, to the rate quotas of its tenant. Returns

@@ -51,16 +51,6 @@ edit_policy(struct bytes *map, struct slice sid, struct slice statement)
     return code;
 }
 
-/* Returns the number of characters in valid UTF-8 text. */
-static size_t
-length_of(struct slice text)
-{
-    size_t length = 0;
-    for (size_t i = 0; i < text.size; i++)
-        length += (text.data[i] & 0xc0) != 0x80;
-    return length;
-}
-
 static unsigned
 apply_change(struct bytes *map,
              enum metadata_change change,
@@ -69,9 +59,7 @@ apply_change(struct bytes *map,
     struct slice value;
     if (!utf8_is_valid(entry->name) || !utf8_is_valid(entry->value))
         return FAILURE_ARGUMENT;
-    if (entry->kind == METADATA_TAG &&
-        (length_of(entry->name) > METADATA_TAG_NAME_LENGTH ||
-         length_of(entry->value) > METADATA_TAG_VALUE_LENGTH))
+    if (entry->kind == METADATA_TAG && !metadata_is_tag(entry->name, entry->value))
         return FAILURE_TAG;
     if (change == METADATA_ADD_STATEMENT)
         return edit_policy(map, entry->name, entry->value);
@@ -169,8 +157,10 @@ broker_metadata_differs(const struct queue *q,
     while (metadata_next_change(&r, &change, ret_entry)) {
         struct slice value;
         bool exists = metadata_find(map, ret_entry->kind, ret_entry->name, &value);
-        if (change == METADATA_SET ? !exists || !slice_equal(value, ret_entry->value)
-                                   : change == METADATA_REMOVE && exists)
+        bool is_equal = exists && slice_equal(value, ret_entry->value);
+        if ((change == METADATA_SET && !is_equal) ||
+            (change == METADATA_RESET && exists && !is_equal) ||
+            (change == METADATA_REMOVE && exists))
             return true;
         has_tags |= ret_entry->kind == METADATA_TAG;
     }
@@ -179,4 +169,12 @@ broker_metadata_differs(const struct queue *q,
         if (ret_entry->kind == METADATA_TAG && !names_tag(changes, ret_entry->name))
             return true;
     return false;
+}
+
+bool
+broker_allows_dead_letters(const struct queue *target, struct slice source)
+{
+    return policy_allows_source(
+        metadata_attribute(metadata_slice(target->metadata), METADATA_REDRIVE_ALLOW),
+        source);
 }

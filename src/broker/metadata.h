@@ -19,7 +19,7 @@ struct queue;
  *
  * Returns 0 or one of these error codes:
  * - FAILURE_ARGUMENT if the list is malformed or a text is not UTF-8.
- * - FAILURE_TAG if a tag's name or value is too long.
+ * - FAILURE_TAG if a tag's name or value is too long or contains a control character.
  * - FAILURE_TAGS or FAILURE_METADATA_SIZE if the result exceeds a limit.
  * - FAILURE_STATEMENT_EXISTS or FAILURE_NO_STATEMENT if a change to the policy is impossible.
  * - FAILURE_NO_DISK_SPACE or an error of storage_quota_check() if the map cannot grow. */
@@ -40,5 +40,9 @@ broker_metadata_store(struct broker *b, const struct queue *q, struct slice map)
 bool broker_metadata_differs(const struct queue *q,
                              struct slice changes,
                              struct metadata_entry *ret_entry);
+
+/* Returns true unless the RedriveAllowPolicy of `target` forbids the queue named `source` to make
+ * `target` its dead-letter queue. */
+bool broker_allows_dead_letters(const struct queue *target, struct slice source);
 
 #endif

@@ -50,6 +50,27 @@ has_valid_fields(const struct publish_fields *publish)
            publish->body->size >= (uint64_t)f->key_size + f->attributes_size;
 }
 
+static struct slice
+key_of(const struct publish_fields *publish)
+{
+    const struct message_fields *f = &publish->fields;
+    return slice_of(publish->body->data + publish->body->size - f->attributes_size -
+                        f->key_size,
+                    f->key_size);
+}
+
+const struct dedup *
+publish_find_original(const struct broker *b,
+                      const struct queue *q,
+                      const struct publish_fields *publish,
+                      struct slice dedup)
+{
+    uint8_t buffer[DEDUP_SCOPED_BYTES];
+    uint64_t now_ms = b->clock.time_ms;
+    return dedup_find(q, dedup_scoped_id(q, dedup, key_of(publish), now_ms, buffer),
+                      now_ms);
+}
+
 /* Returns the deduplication entry of the original message if this publish is a
  * duplicate, or NULL. */
 static const struct dedup *
@@ -59,7 +80,7 @@ find_first(const struct broker *b,
 {
     return publish->dedup_size == 0
                ? NULL
-               : dedup_find(q, publish_dedup(publish), b->clock.time_ms);
+               : publish_find_original(b, q, publish, publish_dedup(publish));
 }
 
 bool
@@ -205,7 +226,11 @@ publish_message(struct broker *b,
     record_publish_set_attributes(
         &record, f->attributes_kind,
         slice_of(body->data + body_size + f->key_size, f->attributes_size));
-    record.dedup = dedup;
+    uint8_t scoped[DEDUP_SCOPED_BYTES];
+    if (dedup.size > 0)
+        record.dedup =
+            dedup_scoped_id(q, dedup, slice_of(body->data + body_size, f->key_size),
+                            b->clock.time_ms, scoped);
     if (publish->producer.seq != 0)
         record.producer = publish->producer;
     q->totals.received++;

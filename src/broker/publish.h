@@ -6,6 +6,7 @@
 
 struct broker;
 struct client;
+struct dedup;
 struct leader_queue;
 struct queue;
 struct tenant;
@@ -62,5 +63,12 @@ void publish_accept(struct broker *b,
 
 /* Checks a publish request, and then accepts or rejects it. Takes ownership of r. */
 void publish_handle(struct broker *b, struct client *c, struct request *r);
+
+/* Returns the deduplication entry of the original message if a valid publish with the non-empty
+ * deduplication id `dedup` is a duplicate in q. Otherwise returns NULL. */
+const struct dedup *publish_find_original(const struct broker *b,
+                                          const struct queue *q,
+                                          const struct publish_fields *publish,
+                                          struct slice dedup);
 
 #endif

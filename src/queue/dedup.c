@@ -9,6 +9,11 @@
 #include <assert.h>
 #include <string.h>
 
+/* How long the old dedup-scope can stay in force after a change. */
+#define SCOPE_CHANGE_MS 60000
+/* The first byte of an id that is combined with a message key. UTF-8 text never contains it. */
+#define SCOPED_MARK     0xff
+
 static struct dedup *
 in_order(const struct tree_node *node)
 {
@@ -76,6 +81,33 @@ dedup_find(const struct queue *q, struct slice id, uint64_t now_ms)
 {
     const struct dedup *d = dedup_lookup(q, id);
     return d == NULL || is_over(q, d, now_ms) ? NULL : d;
+}
+
+static bool
+is_scope_key(const struct queue *q, uint64_t now_ms)
+{
+    const struct dedup *last =
+        now_ms < q->changed_ms + SCOPE_CHANGE_MS ? dedup_last(q) : NULL;
+    if (last == NULL || is_over(q, last, now_ms))
+        return q->settings[SETTING_DEDUP_SCOPE] == DEDUP_SCOPE_KEY;
+    return last->size == DEDUP_SCOPED_BYTES && last->bytes[0] == SCOPED_MARK;
+}
+
+struct slice
+dedup_scoped_id(const struct queue *q,
+                struct slice id,
+                struct slice key,
+                uint64_t now_ms,
+                uint8_t buffer[DEDUP_SCOPED_BYTES])
+{
+    if (id.size == 0 || !is_scope_key(q, now_ms))
+        return id;
+    /* The hash need not resist attacks, because a publisher can already suppress any message by
+     * using its id. */
+    buffer[0] = SCOPED_MARK;
+    put_u64(buffer + 1, digest_mix_bytes(digest_mix_bytes(DIGEST_SEED, key), id));
+    put_u64(buffer + 9, digest_mix_bytes(digest_mix_bytes(DIGEST_FACTOR, id), key));
+    return slice_of(buffer, DEDUP_SCOPED_BYTES);
 }
 
 uint32_t

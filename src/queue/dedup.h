@@ -64,6 +64,20 @@ void dedups_fini(struct queue *q);
 const struct dedup *dedup_lookup(const struct queue *q, struct slice id);
 /* Returns the entry for a deduplication id, or NULL if it is missing or expired. */
 const struct dedup *dedup_find(const struct queue *q, struct slice id, uint64_t now_ms);
+/* The size of a deduplication id that is combined with a message key. */
+#define DEDUP_SCOPED_BYTES 17
+
+/* Returns the id under which q remembers a message that has this deduplication id and message key.
+ * With dedup-scope=queue, or if `id` is empty, the result is `id`. With dedup-scope=key, it is a
+ * hash of both, stored in `buffer`.
+ *
+ * If the queue remembers ids when the setting changes, the old scope stays in force for a minute.
+ * Otherwise a retry of a message that was sent just before the change would not be recognized. */
+struct slice dedup_scoped_id(const struct queue *q,
+                             struct slice id,
+                             struct slice key,
+                             uint64_t now_ms,
+                             uint8_t buffer[DEDUP_SCOPED_BYTES]);
 /* Counts the expired ids, starting at the oldest and stopping at max or at the first
  * unexpired id. */
 uint32_t dedups_count_expired(const struct queue *q, uint64_t now_ms, uint32_t max);

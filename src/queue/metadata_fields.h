@@ -30,8 +30,11 @@
 #define METADATA_TAG_VALUE_LENGTH 256
 
 /* The names of the attributes that the broker reads. */
-#define METADATA_POLICY        "Policy"
-#define METADATA_REDRIVE_ALLOW "RedriveAllowPolicy"
+#define METADATA_POLICY           "Policy"
+#define METADATA_REDRIVE_ALLOW    "RedriveAllowPolicy"
+#define METADATA_THROUGHPUT_LIMIT "FifoThroughputLimit"
+/* The value of FifoThroughputLimit that requires the setting dedup-scope=key. */
+#define METADATA_PER_GROUP        "perMessageGroupId"
 
 enum metadata_kind {
     METADATA_ATTRIBUTE,
@@ -44,6 +47,9 @@ enum metadata_change {
     /* Sets the entry unless it exists. A request to create a queue that already exists
      * succeeds whatever value that queue has for the entry. */
     METADATA_DEFAULT,
+    /* Sets the entry to the value that a missing entry stands for. A request to create a queue
+     * that already exists therefore also succeeds if that queue lacks the entry. */
+    METADATA_RESET,
     /* Appends a statement to the attribute Policy, which must exist. The name is the
      * statement's Sid, and the value is the statement as a JSON object. */
     METADATA_ADD_STATEMENT,
@@ -144,6 +150,27 @@ metadata_attribute(struct slice map, const char *name)
     struct slice value;
     (void)metadata_find(map, METADATA_ATTRIBUTE, slice_from_text(name), &value);
     return value;
+}
+
+/* Returns true if valid UTF-8 text has at most max_length characters and no control character. */
+static inline bool
+metadata_is_tag_text(struct slice text, size_t max_length)
+{
+    size_t length = 0;
+    for (size_t i = 0; i < text.size; i++) {
+        if (text.data[i] < ' ' || text.data[i] == 0x7f)
+            return false;
+        length += (text.data[i] & 0xc0) != 0x80;
+    }
+    return length <= max_length;
+}
+
+/* Returns true if a tag may have this name and value, which must be valid UTF-8. */
+static inline bool
+metadata_is_tag(struct slice name, struct slice value)
+{
+    return name.size > 0 && metadata_is_tag_text(name, METADATA_TAG_NAME_LENGTH) &&
+           metadata_is_tag_text(value, METADATA_TAG_VALUE_LENGTH);
 }
 
 /* Compares two entries in the order of a map, with a result like that of memcmp(). */

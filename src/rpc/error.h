@@ -234,6 +234,9 @@ enum failure_kind {
     X(FAILURE_DLQ_PERMISSION, 656, LOGIN,                                              \
       "The access key lacks the required permission. Reading a subscription's dead "   \
       "letters requires inspect, and consuming them requires manage.")                 \
+    X(FAILURE_THROUGHPUT_LIMIT, 659, CONFLICT,                                         \
+      "FifoThroughputLimit can be perMessageGroupId only while DeduplicationScope is " \
+      "messageGroup.")                                                                 \
     /* Remote admin commands and admin logins with access keys */                      \
     X(FAILURE_DENIED, 660, LOGIN,                                                      \
       "This login does not have permission to run the command.")                       \
@@ -244,7 +247,8 @@ enum failure_kind {
       "Use the command dlq redrive for the dead letters of a subscription.")           \
     /* Tags and stored attributes */                                                   \
     X(FAILURE_TAG, 664, REQUEST,                                                       \
-      "A tag's name must have 1 to 128 characters, and its value at most 256.")        \
+      "A tag's name must have 1 to 128 characters and its value at most 256, without " \
+      "control characters.")                                                           \
     X(FAILURE_TAGS, 665, CONFLICT, "A queue or topic can have at most 50 tags.")       \
     X(FAILURE_METADATA_SIZE, 666, CONFLICT,                                            \
       "The tags and policies of a queue or topic can have at most 96 KiB in total.")   \
@@ -253,7 +257,8 @@ enum failure_kind {
     X(FAILURE_NO_STATEMENT, 668, ABSENT,                                               \
       "The policy has no statement with this label.")                                  \
     X(FAILURE_REDRIVE_DENIED, 669, CONFLICT,                                           \
-      "The RedriveAllowPolicy of the dead-letter queue does not allow this queue.")    \
+      "The RedriveAllowPolicy of the dead-letter queue does not allow this queue to "  \
+      "use it in a RedrivePolicy.")                                                    \
     /* Quotas, in the order of enum quota_id (queue/quota_fields.h) */                 \
     X(FAILURE_QUOTA_CONNECTIONS, 670, FULL,                                            \
       QUOTA_TEXT("max-connections", "Close unused connections"))                       \

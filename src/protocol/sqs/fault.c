@@ -102,6 +102,14 @@ sqs_missing(const char *parameter)
                        parameter);
 }
 
+struct sqs_error
+sqs_invalid_attribute(const char *attribute, const char *reason)
+{
+    return sqs_refusef(FAULT_ATTRIBUTE_VALUE,
+                       "Invalid value for the parameter %s. Reason: %s.", attribute,
+                       reason);
+}
+
 /* Maps a failure that has no specific SQS error, according to how the client can react
  * to it. */
 static struct sqs_error
@@ -138,7 +146,11 @@ fault_of_code(uint16_t code)
     case FAILURE_LEASES:
         return sqs_refuse(FAULT_OVER_LIMIT, NULL);
     case FAILURE_NO_TARGET:
-        return sqs_refuse(FAULT_PARAMETER, "The dead letter queue does not exist.");
+        return sqs_refuse(FAULT_PARAMETER,
+                          "The dead letter queue in RedrivePolicy does not exist, or "
+                          "is the source queue itself.");
+    case FAILURE_THROUGHPUT_LIMIT:
+        return sqs_refuse(FAULT_ATTRIBUTE_VALUE, failure_text(code));
     case FAILURE_NO_LEASE:
     case FAILURE_GONE:
         return sqs_refuse(FAULT_PARAMETER,
@@ -173,6 +185,10 @@ fault_of_code(uint16_t code)
     case FAILURE_DENIED:
     case FAILURE_DLQ_PERMISSION:
         return sqs_refuse(FAULT_DENIED, failure_text(code));
+    case FAILURE_TAG:
+    case FAILURE_TAGS:
+    case FAILURE_METADATA_SIZE:
+    case FAILURE_REDRIVE_DENIED:
     case FAILURE_LABELS:
         return sqs_refuse(FAULT_PARAMETER, failure_text(code));
     default:

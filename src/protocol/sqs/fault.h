@@ -81,6 +81,10 @@ struct sqs_error sqs_refusef(enum sqs_fault fault, const char *format, ...)
 /* Returns FAULT_MISSING with a text that names the parameter. */
 struct sqs_error sqs_missing(const char *parameter);
 
+/* Returns FAULT_ATTRIBUTE_VALUE with a text that names the queue attribute. `reason` is a sentence
+ * without its full stop. */
+struct sqs_error sqs_invalid_attribute(const char *attribute, const char *reason);
+
 /* Returns the value that means success. */
 static inline struct sqs_error
 sqs_no_error(void)

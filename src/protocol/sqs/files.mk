@@ -14,9 +14,11 @@ src_protocol_sqs_libsqs_a_SOURCES = \
 	src/protocol/sqs/members.h \
 	src/protocol/sqs/move.c \
 	src/protocol/sqs/output.c src/protocol/sqs/output.h \
+	src/protocol/sqs/policy.c src/protocol/sqs/policy.h \
 	src/protocol/sqs/queue.c \
 	src/protocol/sqs/queue_attributes.c src/protocol/sqs/queue_attributes.h \
 	src/protocol/sqs/receive.c \
 	src/protocol/sqs/send.c \
 	src/protocol/sqs/signature.c src/protocol/sqs/signature.h \
-	src/protocol/sqs/sqs.c
+	src/protocol/sqs/sqs.c \
+	src/protocol/sqs/tags.c

@@ -28,6 +28,11 @@ static const struct {
     [SQS_SET_QUEUE_ATTRIBUTES] = ACTION("SetQueueAttributes", false),
     [SQS_PURGE_QUEUE] = ACTION("PurgeQueue", false),
     [SQS_LIST_DEAD_LETTER_SOURCE_QUEUES] = ACTION("ListDeadLetterSourceQueues", false),
+    [SQS_TAG_QUEUE] = ACTION("TagQueue", false),
+    [SQS_UNTAG_QUEUE] = ACTION("UntagQueue", false),
+    [SQS_LIST_QUEUE_TAGS] = ACTION("ListQueueTags", false),
+    [SQS_ADD_PERMISSION] = ACTION("AddPermission", false),
+    [SQS_REMOVE_PERMISSION] = ACTION("RemovePermission", false),
     [SQS_SEND_MESSAGE] = ACTION("SendMessage", false),
     [SQS_SEND_MESSAGE_BATCH] = ACTION("SendMessageBatch", true),
     [SQS_RECEIVE_MESSAGE] = ACTION("ReceiveMessage", false),
@@ -78,6 +83,15 @@ static const struct member members[] = {
     OF_INPUT("DestinationArn", MEMBER_TEXT, destination),
     OF_INPUT("MaxNumberOfMessagesPerSecond", MEMBER_NUMBER, rate),
     OF_INPUT("TaskHandle", MEMBER_TEXT, task),
+    OF_INPUT("Tags", MEMBER_TAGS, tags),
+    OF_INPUT("tags", MEMBER_TAGS, tags), /* The spelling in CreateQueue. */
+    OF_INPUT("TagKeys", MEMBER_NAMES, tag_keys),
+    OF_INPUT("Label", MEMBER_TEXT, label),
+    OF_INPUT("AWSAccountIds", MEMBER_NAMES, accounts),
+    OF_INPUT("Actions", MEMBER_NAMES, actions),
+    OF_INPUT("ActionNames",
+             MEMBER_NAMES,
+             actions), /* The query protocol has ActionName.N. */
 };
 
 const char *
@@ -143,6 +157,9 @@ input_begin(struct sqs_input *in, size_t buffer_bytes)
     in->buffer = buffer;
     in->names.count = in->message_names.count = 0;
     in->names.has_more = in->message_names.has_more = false;
+    in->tag_keys.count = in->accounts.count = in->actions.count = in->tags.count = 0;
+    in->tag_keys.has_more = in->accounts.has_more = in->actions.has_more = false;
+    in->tags.has_more = false;
     in->attribute_count = in->entry_count = 0;
     in->has_more_entries = false;
     begin_entry(&in->pool[SQS_ENTRIES], 0);
@@ -204,6 +221,15 @@ input_queue_attribute(struct sqs_input *in, uint64_t number)
 {
     return find_or_add(in->attributes, &in->attribute_count, SQS_QUEUE_ATTRIBUTES,
                        number);
+}
+
+struct sqs_attribute *
+input_tag(struct sqs_input *in, uint64_t number)
+{
+    struct sqs_attribute *tag =
+        find_or_add(in->tags.items, &in->tags.count, SQS_TAGS, number);
+    in->tags.has_more |= tag == NULL;
+    return tag;
 }
 
 void

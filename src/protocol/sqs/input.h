@@ -15,6 +15,7 @@
 #define SQS_ENTRIES            10 /* The maximum entries per batch. */
 #define SQS_MESSAGE_ATTRIBUTES 10 /* The maximum attributes per message. */
 #define SQS_QUEUE_ATTRIBUTES   32
+#define SQS_TAGS               50
 /* The maximum names in a list of requested attributes. */
 #define SQS_NAMES              64
 
@@ -27,6 +28,11 @@ enum sqs_action {
     SQS_SET_QUEUE_ATTRIBUTES,
     SQS_PURGE_QUEUE,
     SQS_LIST_DEAD_LETTER_SOURCE_QUEUES,
+    SQS_TAG_QUEUE,
+    SQS_UNTAG_QUEUE,
+    SQS_LIST_QUEUE_TAGS,
+    SQS_ADD_PERMISSION,
+    SQS_REMOVE_PERMISSION,
     SQS_SEND_MESSAGE,
     SQS_SEND_MESSAGE_BATCH,
     SQS_RECEIVE_MESSAGE,
@@ -86,6 +92,12 @@ struct sqs_names {
     struct slice items[SQS_NAMES];
 };
 
+struct sqs_tags {
+    uint8_t count;
+    bool has_more; /* True if the request had more tags than `items` can hold. */
+    struct sqs_attribute items[SQS_TAGS];
+};
+
 struct sqs_input {
     enum sqs_action action;
     /* The queue name, which follows the last slash of QueueUrl or the path. */
@@ -97,12 +109,17 @@ struct sqs_input {
     struct slice destination; /* DestinationArn */
     struct slice task;        /* TaskHandle */
     struct slice attempt;     /* ReceiveRequestAttemptId */
+    struct slice label;
     struct sqs_number max_results;
     struct sqs_number max_messages;
     struct sqs_number wait;
     struct sqs_number rate;
     struct sqs_names names; /* The requested queue attributes or system attributes. */
     struct sqs_names message_names; /* The requested message attributes. */
+    struct sqs_names tag_keys;
+    struct sqs_names accounts; /* AWSAccountIds */
+    struct sqs_names actions;
+    struct sqs_tags tags;
     uint8_t attribute_count;
     struct sqs_attribute attributes[SQS_QUEUE_ATTRIBUTES]; /* The queue attributes. */
     uint8_t entry_count;
@@ -114,7 +131,7 @@ struct sqs_input {
     struct bytes buffer; /* The storage for decoded texts. */
 };
 
-/* Frees the input's buffer. Each thread has one struct sqs_input of about 30 KiB, which
+/* Frees the input's buffer. Each thread has one struct sqs_input of about 40 KiB, which
  * starts zeroed and is reused for every request. */
 void input_fini(struct sqs_input *in);
 

@@ -45,7 +45,7 @@ put_attribute(struct sqs_attribute *a, struct slice part, struct slice value)
 {
     if (a == NULL)
         return;
-    if (is_text(part, "Name"))
+    if (is_text(part, "Name") || is_text(part, "Key"))
         a->name = value;
     else if (is_text(part, "Value") || is_text(part, "Value.StringValue"))
         a->text = value;
@@ -75,6 +75,8 @@ put_numbered(struct sqs_input *in,
         input_add_name(to, value);
     else if (m->kind == MEMBER_QUEUE_ATTRIBUTES)
         put_attribute(input_queue_attribute(in, number), rest, value);
+    else if (m->kind == MEMBER_TAGS)
+        put_attribute(input_tag(in, number), rest, value);
     else if (m->kind == MEMBER_MESSAGE_ATTRIBUTES)
         put_attribute(input_attribute(to, number), rest, value);
 }

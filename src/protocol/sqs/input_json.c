@@ -74,8 +74,10 @@ read_names(struct json_input *j, struct sqs_names *to)
     return true;
 }
 
+/* Parses a map of strings. add_cb returns the storage for an entry, or NULL if there is none. */
 static bool
-read_queue_attributes(struct json_input *j)
+read_strings(struct json_input *j,
+             struct sqs_attribute *(*add_cb)(struct sqs_input *in, uint64_t number))
 {
     struct json_item item;
     while (json_walk_next(&j->walk, &item)) {
@@ -83,7 +85,7 @@ read_queue_attributes(struct json_input *j)
             continue;
         if (item.type != JSON_STRING)
             return false;
-        struct sqs_attribute *a = input_queue_attribute(j->in, ++j->number);
+        struct sqs_attribute *a = add_cb(j->in, ++j->number);
         if (a == NULL)
             continue;
         a->name = key_of(j, &item);
@@ -157,7 +159,9 @@ read_member(struct json_input *j,
     case MEMBER_NAMES:
         return item->type == JSON_ARRAY && read_names(j, to);
     case MEMBER_QUEUE_ATTRIBUTES:
-        return item->type == JSON_OBJECT && read_queue_attributes(j);
+        return item->type == JSON_OBJECT && read_strings(j, input_queue_attribute);
+    case MEMBER_TAGS:
+        return item->type == JSON_OBJECT && read_strings(j, input_tag);
     case MEMBER_MESSAGE_ATTRIBUTES:
         return item->type == JSON_OBJECT && read_message_attributes(j, to);
     case MEMBER_BODY:

@@ -104,6 +104,14 @@ struct sqs_request_result sqs_request_ok(struct api_request *api_request);
 /* Returns a result with the given fault and static text, which may be NULL. */
 struct sqs_request_result sqs_request_refuse(enum sqs_fault fault, const char *text);
 
+/* Returns a result that holds api_request if there is no error. Otherwise frees api_request, which
+ * must not be NULL, and returns a result with the error. */
+struct sqs_request_result sqs_request_unless(struct sqs_error error,
+                                             struct api_request *api_request);
+
+/* Returns true if the text is 1 to 80 letters, digits, hyphens and underscores. */
+bool sqs_is_identifier(struct slice text);
+
 /* Returns the queue name in an ARN, which is the text after the last colon. The rest of
  * the ARN is ignored. */
 struct slice sqs_arn_queue(struct slice arn);
@@ -189,6 +197,28 @@ struct sqs_error list_queues_respond(struct response_state *b,
 /* Returns the error, if any, of an action whose response has no fields. */
 struct sqs_error nothing_respond(struct response_state *b,
                                  struct api_request *api_request);
+
+/* --- tags.c, policy.c --- */
+
+/* Validates the request's tags and adds them to the metadata changes of api_request. */
+struct sqs_error tags_read(const struct sqs_input *in, struct api_request *api_request);
+
+/* Builds the API request for TagQueue or UntagQueue. */
+struct sqs_request_result change_tags_request(struct request_state *a);
+
+/* Builds the API request for ListQueueTags. */
+struct sqs_request_result list_tags_request(struct request_state *a);
+
+/* Writes the response to ListQueueTags. */
+struct sqs_error list_tags_respond(struct response_state *b,
+                                   struct api_request *api_request);
+
+/* Builds the API request for AddPermission or RemovePermission. */
+struct sqs_request_result permission_request(struct request_state *a);
+
+/* Returns the error, if any, of AddPermission or RemovePermission. */
+struct sqs_error permission_respond(struct response_state *b,
+                                    struct api_request *api_request);
 
 /* --- send.c, receive.c --- */
 

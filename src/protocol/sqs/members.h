@@ -11,6 +11,7 @@ enum member_kind {
     MEMBER_NUMBER,
     MEMBER_NAMES,              /* A list of strings. */
     MEMBER_QUEUE_ATTRIBUTES,   /* A map of strings. */
+    MEMBER_TAGS,               /* A map of strings. */
     MEMBER_MESSAGE_ATTRIBUTES, /* A map of objects. */
     MEMBER_ENTRIES,
 };
@@ -48,6 +49,10 @@ struct sqs_attribute *input_attribute(struct sqs_attributes *set, uint64_t numbe
 /* Returns the queue attribute with the given index, adding it if it does not exist.
  * Returns NULL if there are already SQS_QUEUE_ATTRIBUTES others. */
 struct sqs_attribute *input_queue_attribute(struct sqs_input *in, uint64_t number);
+
+/* Returns the tag with the given index, adding it if it does not exist. If there are already
+ * SQS_TAGS others, sets has_more and returns NULL. */
+struct sqs_attribute *input_tag(struct sqs_input *in, uint64_t number);
 
 /* Appends a name to the list, or sets has_more if the list is full. */
 void input_add_name(struct sqs_names *names, struct slice name);

@@ -239,6 +239,22 @@ output_pair(struct sqs_output *o, const char *item, const char *key, struct slic
 }
 
 void
+output_tag(struct sqs_output *o, struct slice key, struct slice value)
+{
+    if (o->is_xml) {
+        bytes_put_text(o->out, "<Tag>");
+        xml_put_element(o->out, "Key", key);
+        xml_put_element(o->out, "Value", value);
+        bytes_put_text(o->out, "</Tag>");
+        return;
+    }
+    output_item_text(o, NULL, key);
+    bytes_put_u8(o->out, ':');
+    o->need_comma = false;
+    output_item_text(o, NULL, value);
+}
+
+void
 output_pair_number(struct sqs_output *o, const char *item, const char *key, uint64_t v)
 {
     uint8_t digits[NUMBER_DIGITS];

@@ -70,6 +70,9 @@ void output_map_end(struct sqs_output *o);
 void
 output_pair(struct sqs_output *o, const char *item, const char *key, struct slice v);
 
+/* Writes an entry of a map of tags, escaping the key and the value as necessary. */
+void output_tag(struct sqs_output *o, struct slice key, struct slice value);
+
 /* Writes a map entry whose value is a number, formatted as a string. */
 void
 output_pair_number(struct sqs_output *o, const char *item, const char *key, uint64_t v);

@@ -6,22 +6,16 @@
 
 #include <string.h>
 
-#define FIFO_ENDING ".fifo"
+#define FIFO_ENDING  ".fifo"
+/* A NextToken is this prefix and the last name of the previous page. */
+#define TOKEN_PREFIX "after."
 
 static bool
 is_new_name(struct slice name)
 {
-    if (name.size == 0 || name.size > SQS_NAME_BYTES)
-        return false;
-    if (sqs_is_fifo(name))
-        name.size -= sizeof(FIFO_ENDING) - 1;
-    for (size_t i = 0; i < name.size; i++) {
-        uint8_t c = name.data[i];
-        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-              (c >= '0' && c <= '9') || c == '_' || c == '-'))
-            return false;
-    }
-    return name.size > 0;
+    size_t ending = sqs_is_fifo(name) ? sizeof(FIFO_ENDING) - 1 : 0;
+    return name.size <= SQS_NAME_BYTES &&
+           sqs_is_identifier(slice_of(name.data, name.size - ending));
 }
 
 /* Builds an API request whose only argument is the queue. */
@@ -38,12 +32,10 @@ request_with_attributes(struct request_state *a, enum api_operation operation)
         api_request_new(operation, a->x->conn, a->queue, 0);
     if (api_request == NULL)
         return sqs_request_ok(NULL);
-    struct sqs_error error =
-        queue_attributes_read(a, operation == API_QUEUE_CREATE, api_request);
-    if (error.fault == FAULT_NONE)
-        return sqs_request_ok(api_request);
-    rpc_free(&api_request->rpc);
-    return (struct sqs_request_result){error, NULL};
+    struct sqs_error error = queue_attributes_read(a, api_request);
+    if (error.fault == FAULT_NONE && operation == API_QUEUE_CREATE)
+        error = tags_read(a->in, api_request);
+    return sqs_request_unless(error, api_request);
 }
 
 struct sqs_request_result
@@ -61,7 +53,7 @@ struct sqs_request_result
 set_queue_request(struct request_state *a)
 {
     if (a->in->attribute_count == 0)
-        return sqs_request_refuse(FAULT_MISSING, "The Attributes are missing.");
+        return (struct sqs_request_result){sqs_missing("Attributes"), NULL};
     return request_with_attributes(a, API_QUEUE_SET);
 }
 
@@ -71,7 +63,10 @@ get_queue_request(struct request_state *a)
     struct sqs_error error = queue_attributes_want(&a->in->names, &a->wanted);
     if (error.fault != FAULT_NONE)
         return (struct sqs_request_result){error, NULL};
-    return request_plain(a, API_QUEUE_GET);
+    struct sqs_request_result result = request_plain(a, API_QUEUE_GET);
+    if (result.api_request != NULL)
+        result.api_request->wants_metadata = queue_attributes_need_metadata(a->wanted);
+    return result;
 }
 
 struct sqs_request_result
@@ -92,18 +87,26 @@ purge_request(struct request_state *a)
     return request_plain(a, API_PURGE);
 }
 
-/* Builds a request for one page of queue names. NextToken is the last name of the
- * previous page. */
+/* Builds a request for one page of queue names. */
 static struct sqs_request_result
 request_names(struct request_state *a, enum api_operation operation)
 {
     const struct sqs_input *in = a->in;
-    if (!sqs_is_in_range(in->max_results, 1, API_LIST_COUNT))
-        return sqs_request_refuse(FAULT_PARAMETER, "MaxResults must be 1 to 1000.");
-    if (in->prefix.size > API_NAME_BYTES || in->next.size > API_NAME_BYTES)
-        return sqs_request_refuse(
-            FAULT_PARAMETER,
-            "QueueNamePrefix or NextToken is longer than the maximum queue name.");
+    struct slice after = in->next;
+    struct sqs_error error =
+        sqs_check_range("MaxResults", in->max_results, 1, API_LIST_COUNT);
+    if (error.fault != FAULT_NONE)
+        return (struct sqs_request_result){error, NULL};
+    if (in->prefix.size > API_NAME_BYTES)
+        return sqs_request_refuse(FAULT_PARAMETER,
+                                  "QueueNamePrefix is longer than any queue name.");
+    bool has_token = slice_begins_with(after, TOKEN_PREFIX);
+    if (has_token)
+        after = slice_of(after.data + strlen(TOKEN_PREFIX),
+                         after.size - strlen(TOKEN_PREFIX));
+    if (has_token != (after.size > 0) || after.size > API_NAME_BYTES)
+        return sqs_request_refuse(FAULT_PARAMETER,
+                                  "NextToken is not a token from an earlier response.");
     struct api_request *api_request =
         api_request_new(operation, a->x->conn, a->queue, 0);
     struct access_key *viewer =
@@ -119,11 +122,11 @@ request_names(struct request_state *a, enum api_operation operation)
     if (in->max_results.is_present)
         api_request->count = (uint32_t)in->max_results.value;
     api_request->prefix_size = (uint8_t)in->prefix.size;
-    api_request->after_size = (uint8_t)in->next.size;
+    api_request->after_size = (uint8_t)after.size;
     if (in->prefix.size > 0)
         memcpy(api_request->prefix, in->prefix.data, in->prefix.size);
-    if (in->next.size > 0)
-        memcpy(api_request->after, in->next.data, in->next.size);
+    if (after.size > 0)
+        memcpy(api_request->after, after.data, after.size);
     return sqs_request_ok(api_request);
 }
 
@@ -158,6 +161,8 @@ url_of(struct response_state *b, struct slice queue)
 struct sqs_error
 url_respond(struct response_state *b, struct api_request *api_request)
 {
+    if (api_request->code == FAILURE_QUEUE_DIFFERS)
+        return queue_attributes_conflict(api_request);
     struct sqs_error error = fault_of_code(api_request->code);
     if (error.fault == FAULT_NONE)
         output_text(&b->out, "QueueUrl", url_of(b, b->queue));
@@ -169,7 +174,7 @@ get_queue_respond(struct response_state *b, struct api_request *api_request)
 {
     struct sqs_error error = fault_of_code(api_request->code);
     if (error.fault == FAULT_NONE)
-        queue_attributes_put(b, api_request->info);
+        queue_attributes_put(b, api_request);
     return error;
 }
 
@@ -180,16 +185,22 @@ list_queues_respond(struct response_state *b, struct api_request *api_request)
         reader_of(slice_of(api_request->names.data, api_request->names.size));
     struct slice name = {NULL, 0};
     struct sqs_error error = fault_of_code(api_request->code);
-    if (error.fault != FAULT_NONE || reader_left(&r) == 0)
+    bool lists_sources = api_request->operation == API_QUEUE_SOURCES;
+    /* ListQueues omits an empty list, but the list of ListDeadLetterSourceQueues is required. */
+    if (error.fault != FAULT_NONE || (reader_left(&r) == 0 && !lists_sources))
         return error;
-    output_list_begin(&b->out, api_request->operation == API_QUEUE_LIST ? "QueueUrls"
-                                                                        : "queueUrls");
+    output_list_begin(&b->out, lists_sources ? "queueUrls" : "QueueUrls");
     while (reader_left(&r) > 0) {
         name = read_slice(&r, read_u8(&r));
         output_item_text(&b->out, "QueueUrl", url_of(b, name));
     }
     output_list_end(&b->out);
-    if (api_request->has_more && b->saved.wanted != 0)
-        output_text(&b->out, "NextToken", name);
+    if (!api_request->has_more || b->saved.wanted == 0)
+        return error;
+    struct bytes *token = &b->thread_context->scratch;
+    bytes_clear(token);
+    bytes_put_text(token, TOKEN_PREFIX);
+    bytes_put_slice(token, name);
+    output_text(&b->out, "NextToken", slice_of(token->data, token->size));
     return error;
 }

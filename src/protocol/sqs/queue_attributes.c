@@ -1,71 +1,95 @@
-/* Reads and writes SQS queue attributes. One table describes both directions. */
+/* Reads and writes SQS queue attributes. One table describes both directions.
+ *
+ * An attribute that affects the delivery of messages is a queue setting, which all protocols
+ * share. The others are stored as text in the queue's metadata (queue/metadata_fields.h). */
 #include "protocol/sqs/queue_attributes.h"
 
-#include "base/json_walk.h"
-#include "base/text.h"
+#include "base/json.h"
+#include "protocol/http/header.h"
+#include "protocol/sqs/policy.h"
 
 #include <string.h>
 
-#define RECEIVES_MAX   1000
 /* The default message retention of SQS, which is four days. Holdfast's own default for
  * a queue is unlimited retention. */
 #define RETENTION_SECS 345600
+#define KMS_KEY_BYTES  2048
 #define FIFO           "FifoQueue"
-#define POLICY         "RedrivePolicy"
-#define CONTENT_DEDUP  "ContentBasedDeduplication"
+#define KMS_KEY        "KmsMasterKeyId"
+#define KMS_REUSE      "KmsDataKeyReusePeriodSeconds"
+#define MANAGED_SSE    "SqsManagedSseEnabled"
 
 /* The format of an attribute's value. */
 enum shape {
     SHAPE_NUMBER,
-    SHAPE_BOOL,
-    SHAPE_OTHER,      /* Handled by dedicated code. */
-    SHAPE_UNSUPPORTED /* Defined by SQS, but never set in Holdfast. */
+    SHAPE_CHOICE, /* One of two words. */
+    SHAPE_BOOL,   /* Like SHAPE_CHOICE, but in any letter case. */
+    SHAPE_TEXT,   /* A text that an empty value removes. */
+    SHAPE_REDRIVE_POLICY,
+    SHAPE_REPORTED, /* A value that clients can only read. */
 };
+
+#define STORED SETTING_COUNT
 
 struct attribute {
     const char *name;
     enum shape shape;
-    enum setting_id setting; /* SETTING_COUNT if the attribute is read-only. */
+    /* The setting that holds the value, or STORED if the metadata does. */
+    enum setting_id setting;
     uint32_t min;
     uint32_t max;
+    const char *words[2]; /* The words for the values 0 and 1. */
+    bool is_fifo_only;
+    /* For a stored attribute, the value of a queue whose metadata lacks it, or NULL. */
+    const char *usual;
+    struct sqs_error (*check_cb)(struct slice text); /* Validates a SHAPE_TEXT value. */
 };
 
-#define REPORTED(name)                                                                 \
-    {                                                                                  \
-        name, SHAPE_OTHER, SETTING_COUNT, 0, 0                                         \
-    }
-#define UNSET(name)                                                                    \
-    {                                                                                  \
-        name, SHAPE_UNSUPPORTED, SETTING_COUNT, 0, 0                                   \
-    }
+static struct sqs_error
+check_kms_key(struct slice text)
+{
+    size_t size = 0;
+    while (size < text.size && text.data[size] > ' ' && text.data[size] <= '~')
+        size++;
+    if (size == text.size && size <= KMS_KEY_BYTES)
+        return sqs_no_error();
+    return sqs_invalid_attribute(
+        KMS_KEY, "It must be at most 2048 printable ASCII characters without spaces");
+}
+
+/* clang-format off */
+#define BOOLEAN .words = {"false", "true"}
 
 static const struct attribute table[] = {
-    {"VisibilityTimeout", SHAPE_NUMBER, SETTING_LEASE_SECS, 0, LIMIT_LEASE_SECS},
-    {"DelaySeconds", SHAPE_NUMBER, SETTING_DELAY_SECS, 0, 900},
-    {"MessageRetentionPeriod", SHAPE_NUMBER, SETTING_RETENTION_SECS, 60, 1209600},
-    {"ReceiveMessageWaitTimeSeconds", SHAPE_NUMBER, SETTING_WAIT_SECS, 0, 20},
-    {"MaximumMessageSize", SHAPE_NUMBER, SETTING_MAX_MESSAGE_BYTES, 1024,
-     SQS_MESSAGE_BYTES},
-    {CONTENT_DEDUP, SHAPE_BOOL, SETTING_CONTENT_DEDUP, 0, 1},
-    {FIFO, SHAPE_BOOL, SETTING_KEY_MODE, 0, 1},
-    {POLICY, SHAPE_OTHER, SETTING_MAX_DELIVERIES, 1, RECEIVES_MAX},
-    REPORTED("QueueArn"),
-    REPORTED("ApproximateNumberOfMessages"),
-    REPORTED("ApproximateNumberOfMessagesNotVisible"),
-    REPORTED("ApproximateNumberOfMessagesDelayed"),
-    REPORTED("CreatedTimestamp"),
-    REPORTED("LastModifiedTimestamp"),
-    UNSET("Policy"),
-    UNSET("KmsMasterKeyId"),
-    UNSET("KmsDataKeyReusePeriodSeconds"),
-    UNSET("SqsManagedSseEnabled"),
-    UNSET("DeduplicationScope"),
-    UNSET("FifoThroughputLimit"),
-    UNSET("RedriveAllowPolicy"),
+    {"VisibilityTimeout", SHAPE_NUMBER, SETTING_LEASE_SECS, 0, .max = LIMIT_LEASE_SECS},
+    {"DelaySeconds", SHAPE_NUMBER, SETTING_DELAY_SECS, 0, .max = 900},
+    {"MessageRetentionPeriod", SHAPE_NUMBER, SETTING_RETENTION_SECS, 60, .max = 1209600},
+    {"ReceiveMessageWaitTimeSeconds", SHAPE_NUMBER, SETTING_WAIT_SECS, 0, .max = 20},
+    {"MaximumMessageSize", SHAPE_NUMBER, SETTING_MAX_MESSAGE_BYTES, 1024, .max = SQS_MESSAGE_BYTES},
+    {"ContentBasedDeduplication", SHAPE_BOOL, SETTING_CONTENT_DEDUP, BOOLEAN, .is_fifo_only = true},
+    {FIFO, SHAPE_BOOL, SETTING_KEY_MODE, BOOLEAN, .is_fifo_only = true},
+    {"DeduplicationScope", SHAPE_CHOICE, SETTING_DEDUP_SCOPE, .words = {"queue", "messageGroup"}, .is_fifo_only = true},
+    {METADATA_THROUGHPUT_LIMIT, SHAPE_CHOICE, STORED, .words = {"perQueue", METADATA_PER_GROUP}, .is_fifo_only = true, .usual = "perQueue"},
+    {REDRIVE_POLICY, SHAPE_REDRIVE_POLICY, .setting = SETTING_MAX_DELIVERIES},
+    {METADATA_REDRIVE_ALLOW, SHAPE_TEXT, STORED, .check_cb = redrive_allow_policy_check},
+    {METADATA_POLICY, SHAPE_TEXT, STORED, .check_cb = access_policy_check},
+    {KMS_KEY, SHAPE_TEXT, STORED, .check_cb = check_kms_key},
+    {KMS_REUSE, SHAPE_NUMBER, STORED, 60, .max = 86400, .usual = "300"},
+    {MANAGED_SSE, SHAPE_BOOL, STORED, BOOLEAN, .usual = "true"},
+    {"QueueArn", .shape = SHAPE_REPORTED},
+    {"ApproximateNumberOfMessages", .shape = SHAPE_REPORTED},
+    {"ApproximateNumberOfMessagesNotVisible", .shape = SHAPE_REPORTED},
+    {"ApproximateNumberOfMessagesDelayed", .shape = SHAPE_REPORTED},
+    {"CreatedTimestamp", .shape = SHAPE_REPORTED},
+    {"LastModifiedTimestamp", .shape = SHAPE_REPORTED},
 };
+/* clang-format on */
 
 #define COUNT (sizeof(table) / sizeof(table[0]))
 _Static_assert(COUNT <= 32, "each attribute needs a bit in a uint32_t");
+_Static_assert(
+    COUNT < SQS_QUEUE_ATTRIBUTES,
+    "a request whose attributes do not all fit in sqs_input is always invalid");
 
 static bool
 is_text(struct slice s, const char *text)
@@ -83,6 +107,32 @@ find(struct slice name)
     return i;
 }
 
+static struct sqs_error
+refuse_name(struct slice name)
+{
+    return sqs_refusef(FAULT_ATTRIBUTE_NAME, "Unknown Attribute %.*s.",
+                       SQS_SHOWN(name));
+}
+
+/* --- CreateQueue and SetQueueAttributes --- */
+
+/* Returns the request's first attribute with this name, or NULL. */
+static const struct sqs_attribute *
+find_given(const struct sqs_input *in, const char *name)
+{
+    for (unsigned i = 0; i < in->attribute_count; i++)
+        if (is_text(in->attributes[i].name, name))
+            return &in->attributes[i];
+    return NULL;
+}
+
+static bool
+is_given_as_true(const struct sqs_input *in, const char *name)
+{
+    const struct sqs_attribute *given = find_given(in, name);
+    return given != NULL && header_token_equal(given->text, "true");
+}
+
 static void
 add_setting(struct api_request *api_request, enum setting_id id, uint64_t value)
 {
@@ -90,163 +140,214 @@ add_setting(struct api_request *api_request, enum setting_id id, uint64_t value)
         (struct api_setting){.id = id, .value = value};
 }
 
-/* Parses a RedrivePolicy such as {"deadLetterTargetArn":"...","maxReceiveCount":3}. The
- * count may also be a string. */
-static bool
-read_policy(struct request_state *a,
-            struct slice text,
-            struct slice *ret_arn,
-            int64_t *ret_count)
+static void
+add_change(struct api_request *api_request,
+           enum metadata_change change,
+           const char *name,
+           struct slice value)
 {
-    struct json_walk walk;
-    struct json_item item;
-    struct bytes *buffer = &a->thread_context->text;
-    *ret_arn = slice_of(NULL, 0);
-    *ret_count = 0;
-    bytes_clear(buffer);
-    /* Reserve all the space first, because a reallocation would invalidate *ret_arn,
-     * which points into `buffer`. */
-    bytes_reserve(buffer, text.size + 4);
-    json_walk_begin(&walk, text);
-    if (!utf8_is_valid(text) || !json_walk_next(&walk, &item) ||
-        item.type != JSON_OBJECT)
-        return false;
-    while (json_walk_next(&walk, &item)) {
-        if (item.type == JSON_OBJECT || item.type == JSON_ARRAY) {
-            json_walk_skip(&walk);
-        } else if (is_text(item.key, "deadLetterTargetArn") &&
-                   item.type == JSON_STRING) {
-            size_t begin = buffer->size;
-            json_unescape_loosely(item.raw, buffer);
-            *ret_arn = slice_of(buffer->data + begin, buffer->size - begin);
-        } else if (is_text(item.key, "maxReceiveCount") &&
-                   json_integer(item.raw, ret_count) != ST_OK) {
-            return false;
-        }
-    }
-    return json_walk_is_done(&walk);
+    metadata_put_change(&api_request->changes, change, METADATA_ATTRIBUTE,
+                        slice_from_text(name), value);
 }
 
-static struct sqs_error
-set_policy(struct request_state *a, struct slice text, struct api_request *api_request)
+/* Stores an attribute that the request implies but does not state. An existing queue with another
+ * value is therefore no reason for CreateQueue to fail. An empty value removes the attribute. */
+static void
+add_implied(struct api_request *api_request, const char *name, struct slice value)
 {
-    struct slice arn;
-    int64_t count;
+    if (api_request->operation == API_QUEUE_SET)
+        add_change(api_request, value.size > 0 ? METADATA_SET : METADATA_REMOVE, name,
+                   value);
+    else if (value.size > 0)
+        add_change(api_request, METADATA_DEFAULT, name, value);
+}
+
+/* Converts a RedrivePolicy to settings. Its text is stored too, so that clients such as Terraform
+ * read back exactly what they wrote. */
+static struct sqs_error
+set_redrive_policy(struct request_state *a,
+                   struct slice text,
+                   struct api_request *api_request)
+{
+    struct redrive_policy policy = {.max_receives = 0};
+    struct sqs_error error =
+        text.size == 0 ? sqs_no_error() : redrive_policy_parse(text, &policy);
+    if (error.fault != FAULT_NONE)
+        return error;
+    struct slice target = policy.queue;
+    if (target.size > 0 && sqs_is_fifo(target) != a->is_fifo)
+        return sqs_refuse(FAULT_PARAMETER,
+                          "The dead letter queue in RedrivePolicy must have the same "
+                          "type (FIFO or standard) as its source queue.");
+    if (target.size > 0 &&
+        (access_permissions(a->signer.key, target) & ACCESS_PUBLISH) == 0)
+        return sqs_refuse(FAULT_DENIED,
+                          "The access key needs the publish permission on the dead "
+                          "letter queue in RedrivePolicy.");
     api_request->has_dead_letter_queue = true;
-    if (text.size == 0) { /* An empty value removes the policy. */
-        add_setting(api_request, SETTING_MAX_DELIVERIES, 0);
-        return sqs_no_error();
-    }
-    if (!read_policy(a, text, &arn, &count) || count < 1 || count > RECEIVES_MAX)
-        return sqs_refuse(FAULT_PARAMETER,
-                          "RedrivePolicy must be "
-                          "{\"deadLetterTargetArn\":\"...\",\"maxReceiveCount\":N} "
-                          "with N from 1 to 1000.");
-    struct slice target = sqs_arn_queue(arn);
-    if (target.size == 0 || target.size > API_NAME_BYTES)
-        return fault_of_code(FAILURE_NO_TARGET);
-    if (sqs_is_fifo(target) != a->is_fifo)
-        return sqs_refuse(FAULT_PARAMETER,
-                          "The dead letter queue must have the same type (FIFO or "
-                          "standard) as its source queue.");
-    if ((access_permissions(a->signer.key, target) & ACCESS_PUBLISH) == 0)
-        return sqs_refuse(FAULT_DENIED, NULL);
     api_request->target_size = (uint8_t)target.size;
-    memcpy(api_request->target, target.data, target.size);
-    add_setting(api_request, SETTING_MAX_DELIVERIES, (uint64_t)count);
+    if (target.size > 0)
+        memcpy(api_request->target, target.data, target.size);
+    add_setting(api_request, SETTING_MAX_DELIVERIES, policy.max_receives);
+    /* SQS returns a quoted count as a number, so such a text is of no use later. */
+    add_implied(api_request, REDRIVE_POLICY,
+                target.size == 0 || policy.is_count_quoted ? slice_of(NULL, 0) : text);
     return sqs_no_error();
 }
 
+/* Parses a number, or a word into its index. */
 static struct sqs_error
-set_bool(const struct request_state *a,
-         const struct attribute *to,
-         struct slice text,
-         struct api_request *api_request)
+parse_value(const struct attribute *to, struct slice text, int64_t *ret_value)
 {
-    bool is_true = is_text(text, "true");
-    if (!a->is_fifo && to->setting == SETTING_CONTENT_DEDUP)
-        return sqs_refuse(FAULT_ATTRIBUTE_NAME,
-                          "Only FIFO queues have ContentBasedDeduplication.");
-    if (!is_true && (to->setting == SETTING_KEY_MODE || !is_text(text, "false")))
-        return sqs_refuse(FAULT_ATTRIBUTE_VALUE, NULL);
-    /* FifoQueue adds no setting here, because the ".fifo" suffix of the queue's name
-     * determines its key mode. */
-    if (to->setting != SETTING_KEY_MODE)
-        add_setting(api_request, to->setting, is_true ? 1 : 0);
-    return sqs_no_error();
+    if (to->shape == SHAPE_NUMBER) {
+        if (json_plain_integer(text, ret_value) == ST_OK && *ret_value >= to->min &&
+            *ret_value <= to->max)
+            return sqs_no_error();
+        return sqs_refusef(FAULT_ATTRIBUTE_VALUE,
+                           "Invalid value for the parameter %s. Reason: '%.*s' is not "
+                           "an integer from %u to %u.",
+                           to->name, SQS_SHOWN(text), to->min, to->max);
+    }
+    for (*ret_value = 0; *ret_value < 2; ++*ret_value)
+        if (to->shape == SHAPE_BOOL ? header_token_equal(text, to->words[*ret_value])
+                                    : is_text(text, to->words[*ret_value]))
+            return sqs_no_error();
+    return sqs_refusef(FAULT_ATTRIBUTE_VALUE,
+                       "Invalid value for the parameter %s. Reason: '%.*s' is neither "
+                       "%s nor %s.",
+                       to->name, SQS_SHOWN(text), to->words[0], to->words[1]);
+}
+
+static struct sqs_error
+set_scalar(const struct attribute *to,
+           struct slice text,
+           struct api_request *api_request)
+{
+    int64_t value;
+    struct sqs_error error = parse_value(to, text, &value);
+    if (error.fault != FAULT_NONE)
+        return error;
+    /* The ".fifo" suffix of the queue's name determines its key mode. */
+    if (to->setting == SETTING_KEY_MODE)
+        return value == 1 ? error
+                          : sqs_invalid_attribute(
+                                FIFO, "Modifying queue type is not supported");
+    if (to->setting != STORED) {
+        add_setting(api_request, to->setting, (uint64_t)value);
+        return error;
+    }
+    if (to->shape != SHAPE_NUMBER)
+        text = slice_from_text(to->words[value]);
+    while (text.data[0] == '0' || text.data[0] == '+') /* The number is above 0. */
+        text = slice_of(text.data + 1, text.size - 1);
+    add_change(api_request, is_text(text, to->usual) ? METADATA_RESET : METADATA_SET,
+               to->name, text);
+    return error;
 }
 
 static struct sqs_error
 set_one(struct request_state *a,
         const struct sqs_attribute *given,
-        bool is_new,
         struct api_request *api_request)
 {
     size_t i = find(given->name);
-    const struct attribute *to = i < COUNT ? &table[i] : NULL;
-    int64_t value;
-    if (to == NULL || to->setting == SETTING_COUNT ||
-        (to->setting == SETTING_KEY_MODE && !is_new))
-        return sqs_refuse(FAULT_ATTRIBUTE_NAME, NULL);
-    if (to->shape == SHAPE_OTHER)
-        return set_policy(a, given->text, api_request);
-    if (to->shape == SHAPE_BOOL)
-        return set_bool(a, to, given->text, api_request);
-    if (json_plain_integer(given->text, &value) != ST_OK || value < (int64_t)to->min ||
-        value > (int64_t)to->max)
-        return sqs_refuse(FAULT_ATTRIBUTE_VALUE, NULL);
-    add_setting(api_request, to->setting, (uint64_t)value);
-    return sqs_no_error();
+    if (i == COUNT || table[i].shape == SHAPE_REPORTED)
+        return refuse_name(given->name);
+    const struct attribute *to = &table[i];
+    if (to->is_fifo_only && !a->is_fifo)
+        return to->shape == SHAPE_BOOL
+                   ? refuse_name(given->name)
+                   : sqs_refusef(FAULT_ATTRIBUTE_NAME,
+                                 "You can specify the %s only when FifoQueue is set to "
+                                 "true.",
+                                 to->name);
+    /* Rejecting duplicates also prevents an overflow of the settings array. */
+    if (find_given(a->in, to->name) != given)
+        return sqs_refusef(FAULT_ATTRIBUTE_NAME,
+                           "The attribute %s is specified more than once.", to->name);
+    if (to->shape == SHAPE_REDRIVE_POLICY)
+        return set_redrive_policy(a, given->text, api_request);
+    if (to->shape != SHAPE_TEXT)
+        return set_scalar(to, given->text, api_request);
+    bool is_removal = given->text.size == 0;
+    struct sqs_error error = is_removal ? sqs_no_error() : to->check_cb(given->text);
+    if (error.fault == FAULT_NONE)
+        add_change(api_request, is_removal ? METADATA_REMOVE : METADATA_SET, to->name,
+                   given->text);
+    return error;
 }
 
-/* Returns true if an earlier attribute has the same name. Rejecting duplicates prevents
- * an overflow of the settings array. */
-static bool
-is_repeated(const struct sqs_input *in, unsigned at)
+/* SQS has two kinds of encryption, and selecting one turns the other off. */
+static struct sqs_error
+select_encryption(const struct sqs_input *in, struct api_request *api_request)
 {
-    for (unsigned i = 0; i < at; i++)
-        if (slice_equal(in->attributes[i].name, in->attributes[at].name))
-            return true;
-    return false;
+    const struct sqs_attribute *key = find_given(in, KMS_KEY);
+    bool has_key = key != NULL && key->text.size > 0;
+    bool is_managed = is_given_as_true(in, MANAGED_SSE);
+    if (has_key && is_managed)
+        return sqs_refuse(FAULT_ATTRIBUTE_NAME,
+                          "A queue can have only one type of server-side encryption. "
+                          "Specify either " KMS_KEY " or " MANAGED_SSE "=true.");
+    if (has_key)
+        add_implied(api_request, MANAGED_SSE, slice_from_text("false"));
+    if (is_managed)
+        add_implied(api_request, KMS_KEY, slice_of(NULL, 0));
+    if (is_managed && find_given(in, KMS_REUSE) == NULL)
+        add_implied(api_request, KMS_REUSE, slice_of(NULL, 0));
+    return sqs_no_error();
 }
 
 struct sqs_error
-queue_attributes_read(struct request_state *a,
-                      bool is_new,
-                      struct api_request *api_request)
+queue_attributes_read(struct request_state *a, struct api_request *api_request)
 {
     const struct sqs_input *in = a->in;
-    bool has_fifo = false;
-    for (unsigned i = 0; i < in->attribute_count; i++) {
-        const struct sqs_attribute *given = &in->attributes[i];
-        struct sqs_error error =
-            is_repeated(in, i) ? sqs_refuse(FAULT_ATTRIBUTE_NAME,
-                                            "An attribute is specified more than once.")
-                               : set_one(a, given, is_new, api_request);
-        if (error.fault != FAULT_NONE)
-            return error;
-        has_fifo = has_fifo || is_text(given->name, FIFO);
-    }
-    if (!is_new)
-        return sqs_no_error();
-    if (has_fifo != a->is_fifo)
+    bool is_new = api_request->operation == API_QUEUE_CREATE;
+    if (is_new && is_given_as_true(in, FIFO) != a->is_fifo)
         return sqs_refuse(
             FAULT_PARAMETER,
-            "FifoQueue must be true if and only if the queue name ends in .fifo.");
-    if (a->is_fifo)
+            "FifoQueue must be true if and only if the QueueName ends in .fifo.");
+    for (unsigned i = 0; i < in->attribute_count; i++) {
+        struct sqs_error error = set_one(a, &in->attributes[i], api_request);
+        if (error.fault != FAULT_NONE)
+            return error;
+    }
+    if (is_new && a->is_fifo)
         add_setting(api_request, SETTING_KEY_MODE, KEY_MODE_ORDERED);
-    for (unsigned i = 0; i < api_request->setting_count; i++)
-        if (api_request->settings[i].id == SETTING_RETENTION_SECS)
-            return sqs_no_error();
-    add_setting(api_request, SETTING_RETENTION_SECS, RETENTION_SECS);
-    api_request->settings[api_request->setting_count - 1].is_default = true;
-    return sqs_no_error();
+    if (is_new && find_given(in, "MessageRetentionPeriod") == NULL) {
+        add_setting(api_request, SETTING_RETENTION_SECS, RETENTION_SECS);
+        api_request->settings[api_request->setting_count - 1].is_default = true;
+    }
+    return select_encryption(in, api_request);
 }
+
+struct sqs_error
+queue_attributes_conflict(const struct api_request *reply)
+{
+    struct reader r = reader_of(metadata_slice(reply->metadata));
+    struct metadata_entry entry = {
+        METADATA_ATTRIBUTE, slice_from_text(REDRIVE_POLICY), {NULL, 0}};
+    /* The only setting that the table lacks, dead-letter-queue, is part of RedrivePolicy. */
+    if (!metadata_next(&r, &entry))
+        for (size_t i = 0; i < COUNT; i++)
+            if (table[i].shape != SHAPE_REPORTED &&
+                table[i].setting == reply->differing_setting)
+                entry.name = slice_from_text(table[i].name);
+    return sqs_refusef(FAULT_QUEUE_EXISTS,
+                       "A queue already exists with the same name and %s %.*s",
+                       entry.kind == METADATA_TAG ? "different tags, such as"
+                                                  : "a different value for attribute",
+                       SQS_SHOWN(entry.name));
+}
+
+/* --- GetQueueAttributes --- */
 
 struct sqs_error
 queue_attributes_want(const struct sqs_names *names, uint32_t *ret_bits)
 {
     uint32_t bits = 0;
+    if (names->has_more)
+        return sqs_refusef(FAULT_PARAMETER, "AttributeNames has more than %d entries.",
+                           SQS_NAMES);
     for (unsigned i = 0; i < names->count; i++) {
         size_t at = find(names->items[i]);
         if (is_text(names->items[i], "All"))
@@ -254,10 +355,20 @@ queue_attributes_want(const struct sqs_names *names, uint32_t *ret_bits)
         else if (at < COUNT)
             bits |= (uint32_t)1 << at;
         else
-            return sqs_refuse(FAULT_ATTRIBUTE_NAME, NULL);
+            return refuse_name(names->items[i]);
     }
     *ret_bits = bits;
     return sqs_no_error();
+}
+
+bool
+queue_attributes_need_metadata(uint32_t bits)
+{
+    for (size_t i = 0; i < COUNT; i++)
+        if ((bits >> i & 1) != 0 &&
+            (table[i].setting == STORED || table[i].shape == SHAPE_REDRIVE_POLICY))
+            return true;
+    return false;
 }
 
 static void
@@ -266,20 +377,31 @@ put_number(struct response_state *b, const char *name, uint64_t value)
     output_pair_number(&b->out, "Attribute", name, value);
 }
 
+/* Writes the RedrivePolicy that the queue's settings define. The stored text is used only while
+ * it agrees with them, because an operator can change the settings directly. */
 static void
-put_policy(struct response_state *b, const struct api_queue *info)
+put_redrive_policy(struct response_state *b,
+                   const struct api_queue *info,
+                   struct slice stored)
 {
     struct bytes *text = &b->thread_context->scratch;
-    if (info->dead_letter_queue[0] == '\0' ||
-        info->settings[SETTING_MAX_DELIVERIES] == 0)
+    struct slice target = slice_from_text(info->dead_letter_queue);
+    uint64_t max_receives = info->settings[SETTING_MAX_DELIVERIES];
+    struct redrive_policy policy;
+    if (target.size == 0 || max_receives == 0)
         return;
+    if (stored.size > 0 && redrive_policy_parse(stored, &policy).fault == FAULT_NONE &&
+        slice_equal(policy.queue, target) && policy.max_receives == max_receives) {
+        output_pair(&b->out, "Attribute", REDRIVE_POLICY, stored);
+        return;
+    }
     bytes_clear(text);
     bytes_put_text(text, "{\"deadLetterTargetArn\":\"");
-    sqs_put_arn(b, slice_from_text(info->dead_letter_queue), text);
+    sqs_put_arn(b, target, text);
     bytes_put_text(text, "\",\"maxReceiveCount\":");
-    bytes_put_decimal(text, info->settings[SETTING_MAX_DELIVERIES]);
+    bytes_put_decimal(text, max_receives);
     bytes_put_u8(text, '}');
-    output_pair(&b->out, "Attribute", POLICY, slice_of(text->data, text->size));
+    output_pair(&b->out, "Attribute", REDRIVE_POLICY, slice_of(text->data, text->size));
 }
 
 static void
@@ -287,9 +409,7 @@ put_reported(struct response_state *b, const char *name, const struct api_queue 
 {
     struct slice s = slice_from_text(name);
     struct bytes *text = &b->thread_context->scratch;
-    if (is_text(s, POLICY)) {
-        put_policy(b, info);
-    } else if (is_text(s, "QueueArn")) {
+    if (is_text(s, "QueueArn")) {
         bytes_clear(text);
         sqs_put_arn(b, b->queue, text);
         output_pair(&b->out, "Attribute", name, slice_of(text->data, text->size));
@@ -307,29 +427,47 @@ put_reported(struct response_state *b, const char *name, const struct api_queue 
 }
 
 static void
-put_bool(struct response_state *b, const struct attribute *a, uint64_t value)
+put_stored(struct response_state *b, const struct attribute *a, struct slice metadata)
 {
-    bool is_true =
+    struct slice value = metadata_attribute(metadata, a->name);
+    if (value.size == 0 && a->usual != NULL)
+        value = slice_from_text(a->usual);
+    /* SQS omits the default reuse period of a queue that has no KMS key. */
+    if (strcmp(a->name, KMS_REUSE) == 0 && is_text(value, a->usual) &&
+        metadata_attribute(metadata, KMS_KEY).size == 0)
+        return;
+    if (value.size > 0)
+        output_pair(&b->out, "Attribute", a->name, value);
+}
+
+static void
+put_setting(struct response_state *b, const struct attribute *a, uint64_t value)
+{
+    bool is_set =
         a->setting == SETTING_KEY_MODE ? value == KEY_MODE_ORDERED : value != 0;
-    if (b->is_fifo)
-        output_pair(&b->out, "Attribute", a->name,
-                    slice_from_text(is_true ? "true" : "false"));
+    if (a->shape == SHAPE_NUMBER)
+        put_number(b, a->name, value);
+    else
+        output_pair(&b->out, "Attribute", a->name, slice_from_text(a->words[is_set]));
 }
 
 void
-queue_attributes_put(struct response_state *b, const struct api_queue *info)
+queue_attributes_put(struct response_state *b, const struct api_request *reply)
 {
+    struct slice metadata = metadata_slice(reply->metadata);
     output_map_begin(&b->out, "Attributes");
     for (size_t i = 0; i < COUNT; i++) {
         const struct attribute *a = &table[i];
-        if ((b->saved.wanted >> i & 1) == 0)
+        if ((b->saved.wanted >> i & 1) == 0 || (a->is_fifo_only && !b->is_fifo))
             continue;
-        if (a->shape == SHAPE_NUMBER)
-            put_number(b, a->name, info->settings[a->setting]);
-        else if (a->shape == SHAPE_BOOL)
-            put_bool(b, a, info->settings[a->setting]);
-        else if (a->shape == SHAPE_OTHER)
-            put_reported(b, a->name, info);
+        if (a->shape == SHAPE_REPORTED)
+            put_reported(b, a->name, reply->info);
+        else if (a->shape == SHAPE_REDRIVE_POLICY)
+            put_redrive_policy(b, reply->info, metadata_attribute(metadata, a->name));
+        else if (a->setting == STORED)
+            put_stored(b, a, metadata);
+        else
+            put_setting(b, a, reply->info->settings[a->setting]);
     }
     output_map_end(&b->out);
 }

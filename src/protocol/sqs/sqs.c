@@ -54,6 +54,16 @@ static const struct {
     [SQS_PURGE_QUEUE] = {purge_request, nothing_respond, IN_URL, ACCESS_MANAGE, true},
     [SQS_LIST_DEAD_LETTER_SOURCE_QUEUES] = {list_sources_request, list_queues_respond,
                                             IN_URL, PERMISSIONS_ANY, false},
+    [SQS_TAG_QUEUE] = {change_tags_request, nothing_respond, IN_URL, ACCESS_TO_SET,
+                       true},
+    [SQS_UNTAG_QUEUE] = {change_tags_request, nothing_respond, IN_URL, ACCESS_TO_SET,
+                         true},
+    [SQS_LIST_QUEUE_TAGS] = {list_tags_request, list_tags_respond, IN_URL,
+                             PERMISSIONS_ANY, false},
+    [SQS_ADD_PERMISSION] = {permission_request, permission_respond, IN_URL,
+                            ACCESS_TO_SET, true},
+    [SQS_REMOVE_PERMISSION] = {permission_request, permission_respond, IN_URL,
+                               ACCESS_TO_SET, true},
     [SQS_SEND_MESSAGE] = {send_request, batch_respond, IN_URL, ACCESS_PUBLISH, false},
     [SQS_SEND_MESSAGE_BATCH] = {send_request, batch_respond, IN_URL, ACCESS_PUBLISH,
                                 false},
@@ -88,6 +98,27 @@ struct sqs_request_result
 sqs_request_refuse(enum sqs_fault fault, const char *text)
 {
     return (struct sqs_request_result){sqs_refuse(fault, text), NULL};
+}
+
+struct sqs_request_result
+sqs_request_unless(struct sqs_error error, struct api_request *api_request)
+{
+    if (error.fault == FAULT_NONE)
+        return sqs_request_ok(api_request);
+    rpc_free(&api_request->rpc);
+    return (struct sqs_request_result){error, NULL};
+}
+
+bool
+sqs_is_identifier(struct slice text)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t c = text.data[i];
+        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
+              (c >= '0' && c <= '9') || c == '_' || c == '-'))
+            return false;
+    }
+    return text.size > 0 && text.size <= SQS_NAME_BYTES;
 }
 
 struct slice
