@@ -288,6 +288,9 @@ expect_lists(struct api_request *original, struct api_request *decoded)
     ck_assert_mem_eq(decoded->handle_secs, original->handle_secs, API_ENTRIES * 4);
     ck_assert_mem_eq(decoded->settings, original->settings,
                      SETTING_COUNT * sizeof *original->settings);
+    ck_assert_mem_eq(decoded->target, original->target, API_NAME_BYTES);
+    ck_assert_mem_eq(decoded->prefix, original->prefix, STORED_NAME_BYTES);
+    ck_assert_mem_eq(decoded->after, original->after, STORED_NAME_BYTES);
 }
 
 static void
@@ -299,6 +302,7 @@ copy_plain(struct api_request *to, const struct api_request *from)
     to->handles = NULL;
     to->handle_secs = NULL;
     to->settings = NULL;
+    to->target = to->prefix = to->after = NULL;
     to->viewer = NULL;
     to->results = NULL;
 }

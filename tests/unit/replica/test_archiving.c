@@ -295,7 +295,8 @@ START_TEST(an_unmounted_archive_causes_no_trimming_while_the_disks_have_space)
     uint64_t batch;
     publish(1);
     ck_assert_int_eq(broker_set_settings(replica_broker(leader->replica),
-                                         slice_from_text("news"), &change, &batch),
+                                         slice_from_text("topics/news"), &change,
+                                         &batch),
                      ST_OK);
     while (topic_archive_bytes(topic()->topic) <= capacity_bytes) {
         publish(1);
