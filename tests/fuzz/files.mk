@@ -2,6 +2,7 @@
 # built only with --enable-fuzz.
 if ENABLE_FUZZ
 include $(srcdir)/tests/fuzz/cluster.mk
+include $(srcdir)/tests/fuzz/filter.mk
 include $(srcdir)/tests/fuzz/protocol.mk
 include $(srcdir)/tests/fuzz/http.mk
 include $(srcdir)/tests/fuzz/queue.mk

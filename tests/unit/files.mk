@@ -6,6 +6,7 @@ tests_unit_libunit_a_SOURCES = tests/unit/temp_dir.c tests/unit/temp_dir.h tests
 UNIT_LIBS = tests/unit/libunit.a $(CHECK_LIBS)
 
 include $(srcdir)/tests/unit/base.mk
+include $(srcdir)/tests/unit/filter.mk
 include $(srcdir)/tests/unit/queue.mk
 include $(srcdir)/tests/unit/broker.mk
 include $(srcdir)/tests/unit/protocol.mk

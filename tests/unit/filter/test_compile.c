@@ -1,0 +1,218 @@
+/* Tests which filters are accepted, and the error texts for the others. */
+#include "rig.h"
+#include "suites.h"
+
+#include <string.h>
+
+/* Compiles the filter in text, frees text, and checks that the error contains
+ * `expected`. If expected is NULL, checks that the filter is valid. */
+static void
+check(enum filter_language language, struct bytes *text, const char *expected)
+{
+    struct filter_error error = {""};
+    struct predicate *p = predicate_compile(language, contents(text), &error);
+    ck_assert_msg(expected == NULL ? p != NULL
+                                   : p == NULL && strstr(error.text, expected) != NULL,
+                  "expected <%s>, got <%s>", expected == NULL ? "" : expected,
+                  error.text);
+    predicate_put(p);
+    bytes_fini(text);
+}
+
+/* Checks a body policy that consists of head, count repetitions of piece, and tail. */
+static void
+check_repeated(const char *head,
+               const char *piece,
+               unsigned count,
+               const char *tail,
+               const char *expected)
+{
+    struct bytes text = {0};
+    put_json(&text, head);
+    put_repeated(&text, piece, count);
+    put_json(&text, tail);
+    check(FILTER_SNS_BODY, &text, expected);
+}
+
+static const char *const bad_conditions[][2] = {
+    {"", "Empty arrays are not allowed"},
+    {"['a']", "Match value must be String, number, true, false, or null"},
+    {"{}", "Match expression name not found"},
+    {"{'sounds-like':'a'}", "Unrecognized match type sounds-like"},
+    {"{'suffix':'a','prefix':'b'}", "Only one key allowed in match expression"},
+    {"{'suffix':7}", "suffix match pattern must be a string"},
+    {"{'prefix':['a']}", "prefix match pattern must be a string"},
+    {"{'equals-ignore-case':null}",
+     "equals-ignore-case match pattern must be a string"},
+    {"{'exists':'no'}", "exists match pattern must be either true or false."},
+    {"{'wildcard':'a**'}", "Consecutive wildcard characters at pos 2"},
+    {"{'wildcard':'a\\\\b'}", "Invalid escape character at pos 2"},
+    {"{'wildcard':'a\\\\'}", "Invalid escape character at pos 2"},
+    {"{'wildcard':'*a*b*c*'}", "more than 3 wildcards"},
+    {"{'anything-but':true}", "Value of anything-but must be an array or single"},
+    {"{'anything-but':[]}", "Empty arrays are not allowed"},
+    {"{'anything-but':[null]}", "null|boolean is not supported"},
+    {"{'anything-but':['a',1]}", "mixed type is not supported"},
+    {"{'anything-but':{}}", "Anything-But expression name not found"},
+    {"{'anything-but':{'exists':true}}", "Unsupported anything-but pattern: exists"},
+    {"{'anything-but':{'prefix':false}}", "prefix match pattern must be a string"},
+    {"{'anything-but':{'prefix':['a',[]]}}", "prefix match pattern must be a string"},
+    {"{'anything-but':{'prefix':''}}", "Null prefix/suffix not allowed"},
+    {"{'anything-but':{'prefix':'a','suffix':'b'}}", "Only one key allowed"},
+    {"{'numeric':5}", "Value of numeric must be an array."},
+    {"{'numeric':[]}", "Invalid member in numeric match: ]"},
+    {"{'numeric':[4,'<']}", "Invalid member in numeric match: 4"},
+    {"{'numeric':['!=',4]}", "Unrecognized numeric range operator: !="},
+    {"{'numeric':['=','4']}", "Value of equals must be numeric"},
+    {"{'numeric':['>=']}", "Value of >= must be numeric"},
+    {"{'numeric':['<',9,'>',4]}", "Too many elements in numeric expression"},
+    {"{'numeric':['>',4,'>',9]}", "Bad numeric range operator: >"},
+    {"{'numeric':['>',4,9]}", "Bad value in numeric range: 9"},
+    {"{'numeric':['>',4,'<=']}", "Value of <= must be numeric"},
+    {"{'numeric':['>=',4,'<=',4]}", "Bottom must be less than top"},
+    {"{'numeric':['>',4,'<',9,'<',10]}", "Too many terms in numeric range expression"},
+    {"{'cidr':['10.0.0.0/8']}", "prefix match pattern must be a string"},
+    {"{'cidr':''}", "Malformed CIDR, one '/' required"},
+    {"{'cidr':'10.0.0.0/8/8'}", "Malformed CIDR, one '/' required"},
+    {"{'cidr':'host/8x'}", "Malformed CIDR, mask bits must be an integer"},
+    {"{'cidr':'10.0.0.0/-1'}", "mask bits must not be negative"},
+    {"{'cidr':'10.0.0.0/33'}", "IPv4 mask bits must be at most 32"},
+    {"{'cidr':'::/129'}", "IPv6 mask bits must be at most 128"},
+    {"{'cidr':'10.0.0/8'}", "Nonstandard IP address: 10.0.0"},
+    {"{'cidr':'1::2::3/8'}", "Nonstandard IP address: 1::2::3"},
+    {"{'cidr':'1:2:3:4::5:6:7:8/8'}", "Nonstandard IP address"},
+    {"{'cidr':'\\u0001/8'}", "Nonstandard IP address: \\u0001"},
+};
+
+START_TEST(invalid_condition_is_explained)
+{
+    for (int i = 0; i < COUNT_OF(bad_conditions); i++)
+        check_repeated("{'k':[", bad_conditions[i][0], 1, "]}", bad_conditions[i][1]);
+}
+END_TEST
+
+static const char *const bad_policies[][2] = {
+    {"", "FilterPolicy: failed to parse JSON"},
+    {"{'k':['a']", "failed to parse JSON"},
+    {"{'k':['a']} x", "failed to parse JSON"},
+    {"{'k':['\xff']}", "not valid UTF-8"},
+    {"['a']", "Filter is not an object"},
+    {"{'k':'a'}", "FilterPolicy: \"k\" must be an object or an array"},
+    {"{'k':{'suffix':'a'}}", "\"suffix\" must be an object or an array"},
+    {"{'k':{}}", "Empty objects are not allowed"},
+    {"{'$or':[{'a':[1]},{}]}", "Empty objects are not allowed"},
+    {"{'$or':[{'a':[1]}]}", "Unrecognized match type a"},
+    {"{'k':{'a':[1]}}",
+     "Filter policy scope MessageAttributes does not support nested filter policy"},
+    {"{'a':[1],'b':[1],'c':[1],'d':[1],'e':[1],'f':[1]}",
+     "FilterPolicy: Filter policy can not have more than 5 keys"},
+};
+
+START_TEST(invalid_policy_is_explained)
+{
+    for (int i = 0; i < COUNT_OF(bad_policies); i++) {
+        struct bytes text = {0};
+        put_json(&text, bad_policies[i][0]);
+        check(FILTER_SNS_ATTRIBUTES, &text, bad_policies[i][1]);
+    }
+}
+END_TEST
+
+START_TEST(only_keys_with_conditions_count_in_each_alternative)
+{
+    check_repeated("{'a':{", "'k#':[1],", 4, "'z':[1]}}", NULL);
+    check_repeated("{'a':{", "'k#':[1],", 5, "'z':[1]}}", "more than 5 keys");
+    check_repeated("{'$or':[", "{'k#':[1]},", 9, "{'z':[1]}]}", NULL);
+    check_repeated("{", "'k#':[1],", 4, "'$or':[{'y':[1]},{'y':[1],'z':[1]}]}",
+                   "more than 5 keys");
+}
+END_TEST
+
+START_TEST(combinations_multiply_by_values_and_depth_and_add_over_alternatives)
+{
+    const char *complex = "Filter policy is too complex";
+    check_repeated("{'a':[", "#,", 149, "-1]}", NULL);
+    check_repeated("{'a':[", "#,", 150, "-1]}", complex);
+    check_repeated("{'b':[1,2,3],'a':[", "#,", 49, "-1]}", NULL);
+    check_repeated("{'b':[1,2,3],'a':[", "#,", 50, "-1]}", complex);
+    check_repeated("{'c':{'b':{'a':[", "#,", 49, "-1]}}}", NULL);
+    check_repeated("{'c':{'b':{'a':[", "#,", 50, "-1]}}}", complex);
+    check_repeated("{'c':[1,2],'$or':[{'b':[1,2,3,4,5]},{'a':[", "#,", 69, "-1]}]}",
+                   NULL);
+    check_repeated("{'c':[1,2],'$or':[{'b':[1,2,3,4,5]},{'a':[", "#,", 70, "-1]}]}",
+                   complex);
+}
+END_TEST
+
+START_TEST(wildcard_points_are_limited)
+{
+    check_repeated("{'a':[", "{'wildcard':'*#'},", 10, "0]}", NULL);
+    check_repeated("{'a':[", "{'wildcard':'*#'},", 11, "0]}", "121 points");
+    check_repeated("{'a':[", "{'wildcard':'*#*x*'},", 4, "0]}", "144 points");
+    check_repeated("{'a':[", "{'anything-but':#},", 20, "0]}", NULL);
+}
+END_TEST
+
+START_TEST(size_and_depth_are_limited)
+{
+    check_repeated("{'a':['", "x", FILTER_TEXT_BYTES - 10, "']}", NULL);
+    check_repeated("{'a':['", "x", FILTER_TEXT_BYTES - 9, "']}", "262145 bytes");
+    check_repeated("{'a':[{'anything-but':[", "#,", 4000, "0]}]}", NULL);
+    check_repeated("{'a':[{'anything-but':[", "#,", 5000, "0]}]}", "too complex");
+    check_repeated("{'a':{'", "x", 1022, "':[1]}}", NULL);
+    check_repeated("{'a':{'", "x", 1023, "':[1]}}", "longer than 1024 bytes");
+    check_repeated("", "{'a':", 1000, "", "more than 32 levels");
+}
+END_TEST
+
+START_TEST(invalid_labels_are_rejected)
+{
+    static const char *const texts[][2] = {
+        {"a,,b ", "each kind"},  {"a, x", "each kind"},  {"a' ", "each kind"},
+        {"a b c", "the prefix"}, {" a,b", "the prefix"},
+    };
+    struct bytes text = {0};
+    for (int i = 0; i < COUNT_OF(texts); i++) {
+        put_json(&text, texts[i][0]);
+        check(FILTER_LABELS, &text, texts[i][1]);
+    }
+    put_repeated(&text, "k", 65);
+    check(FILTER_LABELS, &text, "1 to 64");
+    put_repeated(&text, "k#,", 100);
+    check(FILTER_LABELS, &text, "at most 255");
+    check(FILTER_LANGUAGE_COUNT, &text, "unknown");
+}
+END_TEST
+
+START_TEST(predicate_keeps_its_source_until_the_last_reference_is_released)
+{
+    struct predicate *p = compiled(FILTER_SNS_BODY, "{ 'a': [1] }");
+    predicate_put(predicate_get(p));
+    ck_assert(slice_equal(predicate_text(p), slice_from_text("{ \"a\": [1] }")));
+    ck_assert_int_eq(predicate_language(p), FILTER_SNS_BODY);
+    ck_assert_uint_gt(predicate_size_bytes(p), predicate_text(p).size);
+    ck_assert(!predicate_is_empty(p));
+    predicate_put(p);
+    p = compiled(FILTER_SNS_BODY, " {} ");
+    ck_assert(predicate_is_empty(p) && predicate_is_empty(NULL));
+    predicate_put(p);
+}
+END_TEST
+
+Suite *
+compile_suite(void)
+{
+    Suite *suite = suite_create("compile");
+    TCase *tc = tcase_create("compile");
+    tcase_add_test(tc, invalid_condition_is_explained);
+    tcase_add_test(tc, invalid_policy_is_explained);
+    tcase_add_test(tc, only_keys_with_conditions_count_in_each_alternative);
+    tcase_add_test(tc,
+                   combinations_multiply_by_values_and_depth_and_add_over_alternatives);
+    tcase_add_test(tc, wildcard_points_are_limited);
+    tcase_add_test(tc, size_and_depth_are_limited);
+    tcase_add_test(tc, invalid_labels_are_rejected);
+    tcase_add_test(tc, predicate_keeps_its_source_until_the_last_reference_is_released);
+    suite_add_tcase(suite, tc);
+    return suite;
+}
