@@ -21,6 +21,8 @@
 #define AMQP_PROPERTIES_MAX 1024 /* Further application properties are ignored. */
 #define UNESCAPE_BYTES      64   /* The extra space that unescaping may reserve. */
 #define COLLISION_STEPS     4    /* A collision often causes a cache miss. */
+#define ENTRY_STEPS         2    /* The cost of adding an entry to the table. */
+#define FLOAT_STEPS         64   /* The cost of converting an AMQP float. */
 
 struct decoder {
     struct field_table *f;
@@ -106,6 +108,7 @@ entry_for(struct decoder *d, uint32_t parent, struct slice key)
             break;
         i = e->next;
     }
+    (void)view_spend(d->view, ENTRY_STEPS);
     if (f->entry_count == 1u << f->bucket_bits)
         resize(f, f->bucket_bits + 1);
     f->entries[f->entry_count] = (struct field){
@@ -333,6 +336,8 @@ add_amqp_properties(struct decoder *d, struct slice message)
         if (name.type != AMQP_STRING && name.type != AMQP_SYMBOL)
             continue;
         uint32_t entry = entry_for(d, FIELDS_NONE, name.data);
+        (void)view_spend(d->view, name.data.size +
+                                      (property.type == AMQP_FLOAT ? FLOAT_STEPS : 0));
         if (read_amqp_property(&property, &value))
             add_value(d->f, entry, value);
     }
@@ -363,6 +368,7 @@ fields_of_attributes(struct filter_view *view)
         add_sqs_attributes(&d, source->attributes);
     add_label(&d, "kind", source->kind);
     add_label(&d, "topic", source->subject);
+    (void)view_spend(view, source->attributes.size);
     d.f->is_usable = d.f->entry_count > 0;
     return d.f;
 }
@@ -393,6 +399,7 @@ fields_of_body(struct filter_view *view)
     else if (base64_decode(source->body, body) != ST_OK)
         return d.f;
     struct slice text = slice_of(body->data, body->size);
+    (void)view_spend(view, text.size);
     d.f->is_usable = utf8_is_valid(text) && add_object(&d, text);
     return d.f;
 }

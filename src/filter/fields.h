@@ -62,8 +62,8 @@ struct field_table {
 static inline bool
 view_spend(struct filter_view *view, size_t steps)
 {
-    view->steps_left -= (int64_t)steps;
-    if (view->steps_left >= 0)
+    view->steps += steps;
+    if (view->steps <= FILTER_STEPS_MAX)
         return true;
     view->is_exhausted = true;
     return false;

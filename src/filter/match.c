@@ -272,6 +272,5 @@ predicate_matches(const struct predicate *p, struct filter_view *view)
     if (p == NULL || view->is_exhausted)
         return true;
     struct matcher m = {.view = view, .texts = form_texts(p)};
-    view->steps_left += VIEW_STEPS_PER_PREDICATE;
     return evaluate(&m, p->nodes, &no_value) == IS_TRUE || view->is_exhausted;
 }

@@ -1,4 +1,4 @@
-/* Compiles SNS filter policies. holdfast-topics(7) describes the language.
+/* Compiles SNS filter policies. holdfast-filters(7) describes the language.
  *
  * The compiler first validates the JSON syntax and then reads the policy in one pass.
  * An object becomes an OP_AND node, and a "$or" list becomes an OP_OR node. A key with a

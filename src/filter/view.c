@@ -6,11 +6,7 @@
 void
 filter_view_init(struct filter_view *view, struct message_source source)
 {
-    size_t size = source.body.size + source.attributes.size;
-    *view = (struct filter_view){
-        .source = source,
-        .steps_left = VIEW_STEPS + VIEW_STEPS_PER_BYTE * (int64_t)size,
-    };
+    *view = (struct filter_view){.source = source};
 }
 
 void

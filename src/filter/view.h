@@ -9,13 +9,10 @@
 #include "base/bytes.h"
 #include "encoding/kinds.h"
 
-/* The work limit of a view is counted in steps. A step is one comparison of short values,
- * and takes a few nanoseconds. The limit is the sum of a fixed amount, an amount for each
- * byte of the body and attributes, and an amount for each predicate that is matched. It
- * does not depend on a clock, so the same input always gives the same result. */
-#define VIEW_STEPS               65536
-#define VIEW_STEPS_PER_BYTE      4
-#define VIEW_STEPS_PER_PREDICATE 256
+/* The work limit of a view, in steps. A step is about one comparison of short values,
+ * or the decoding of one byte, and takes a few nanoseconds. The count does not depend
+ * on a clock, so the same input always gives the same result. */
+#define FILTER_STEPS_MAX 5000000
 
 /* The parts of a message as they are stored. queue/message_source.h fills this in. */
 struct message_source {
@@ -32,8 +29,8 @@ struct filter_view {
     /* True if the work limit was reached, after which predicate_matches() returns true
      * for every predicate. */
     bool is_exhausted;
+    uint64_t steps; /* The work that has been done for this message. */
     /* The remaining fields are private to src/filter. */
-    int64_t steps_left;
     struct field_table *attributes; /* NULL until a predicate reads an attribute. */
     struct field_table *body;       /* NULL until a predicate reads the body. */
 };

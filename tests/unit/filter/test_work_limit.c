@@ -50,10 +50,10 @@ START_TEST(long_array_reaches_the_limit)
 {
     struct bytes body = repeated("{'a':[", "0,", 20000, "0]}");
     unsigned done = evaluations("{'a':[1]}", &body, LIMIT_SUBSCRIPTIONS);
-    ck_assert(done >= 4 && done < 10);
+    ck_assert(done >= 100 && done < 130);
     body = repeated("{'a':[", "0,", 20000, "0]}");
     ck_assert_uint_lt(
-        evaluations("{'a':[{'exists':false}]}", &body, LIMIT_SUBSCRIPTIONS), 20);
+        evaluations("{'a':[{'exists':false}]}", &body, LIMIT_SUBSCRIPTIONS), 260);
 }
 END_TEST
 
@@ -62,8 +62,8 @@ START_TEST(wildcard_search_reaches_the_limit)
     struct bytes body = repeated("{'a':'", "x", 50000, "'}");
     unsigned done =
         evaluations("{'a':[{'wildcard':'*xy*'}]}", &body, LIMIT_SUBSCRIPTIONS);
-    ck_assert(done >= 1 && done < 5);
-    body = repeated("{'a':'", "x", 50000, "'}");
+    ck_assert(done >= 20 && done < 40);
+    body = repeated("{'a':'", "x", 500000, "'}");
     done = evaluations("{'a':[{'wildcard':'*y*'}]}", &body, LIMIT_SUBSCRIPTIONS);
     ck_assert(done >= 100 && done < 500);
 }
