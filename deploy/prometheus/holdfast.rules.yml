@@ -260,12 +260,21 @@ groups:
 
       # Adjust this to the time that a subscription may be full or paused.
       - alert: HoldfastSubscriptionBehind
-        expr: max by (subscription) (holdfast_subscription_lag_messages) > 0
+        expr: max by (subscription, topic) (holdfast_subscription_lag_messages) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: Subscription {{ $labels.subscription }} is {{ $value }} messages behind its topic
+          summary: Subscription {{ $labels.subscription }} is {{ $value }} messages behind the topic {{ $labels.topic }}
           description: The subscription is full or paused. It will miss any messages that leave the archive before it catches up.
+
+      # The delay allows for provisioning tools that replace a queue.
+      - alert: HoldfastSubscriptionQueueMissing
+        expr: max by (subscription, topic) (holdfast_subscription_queue_missing) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The queue {{ $labels.subscription }} is subscribed to the topic {{ $labels.topic }} but does not exist
+          description: Create the queue, or run holdfastctl subscription unbind.
 
       - alert: HoldfastSubscriptionMissed
         expr: sum(increase(holdfast_notifications_total{action="subscription.missed"}[15m])) > 0

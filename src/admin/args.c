@@ -41,11 +41,10 @@ command_kind_of(const struct command *command, const struct queue *q)
 {
     if (q->topic != NULL)
         return KIND_TOPIC;
-    if (q->subscription != NULL)
+    if (q->is_dedicated)
         return KIND_SUBSCRIPTION;
-    return subscription_of_dlq(replica_state(command->node->replica), q) != NULL
-               ? KIND_DLQ
-               : KIND_QUEUE;
+    return queue_of_dlq(replica_state(command->node->replica), q) != NULL ? KIND_DLQ
+                                                                          : KIND_QUEUE;
 }
 
 const char *
@@ -106,7 +105,8 @@ command_find(struct command *command, enum queue_kind kind, const char *name)
         command->queue_permissions != 0 || (q != NULL && caller_may_see(command, q));
     if (!is_seen && !caller_require(command, ACCESS_TO_SEE, stored))
         return NULL;
-    if (q != NULL && (kind == KIND_QUEUE || kind == command_kind_of(command, q)))
+    if (q != NULL && (kind == KIND_QUEUE || kind == command_kind_of(command, q) ||
+                      (kind == KIND_SUBSCRIPTION && q->subscription_count > 0)))
         return q;
     if (kind == KIND_TOPIC) {
         q = state_queue_by_name(s, slice_from_text(name));
@@ -263,22 +263,13 @@ command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES])
 }
 
 void
-command_list(struct command *command,
-
-             const char *name,
-             command_put_cb *put_cb)
+command_list(struct command *command, const char *name, command_put_cb *put_cb)
 {
     const struct state *s = replica_state(command->node->replica);
-    const struct options *o = &command->options;
-    struct json_writer w;
-    enum queue_kind kind = o->topic != NULL          ? KIND_TOPIC
-                           : o->subscription != NULL ? KIND_SUBSCRIPTION
-                                                     : KIND_QUEUE;
-    const char *named = kind == KIND_TOPIC          ? o->topic
-                        : kind == KIND_SUBSCRIPTION ? o->subscription
-                                                    : o->queue;
+    const char *named = command->options.queue;
     const struct queue *only = NULL;
-    if (named != NULL && (only = command_find(command, kind, named)) == NULL)
+    struct json_writer w;
+    if (named != NULL && (only = command_find(command, KIND_QUEUE, named)) == NULL)
         return;
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
@@ -286,9 +277,7 @@ command_list(struct command *command,
     size_t empty_bytes = command->json.size;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        bool is_fed = kind == KIND_TOPIC && q->subscription != NULL &&
-                      q->subscription->topic == only;
-        if ((only == NULL || only == q || is_fed) &&
+        if ((only == NULL || only == q) &&
             (command->queue_permissions != 0
                  ? caller_has(command, command->queue_permissions, q->name)
                  : caller_may_see(command, q)))

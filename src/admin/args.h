@@ -10,8 +10,8 @@
 enum queue_kind {
     KIND_QUEUE,
     KIND_TOPIC,
-    KIND_SUBSCRIPTION,
-    KIND_DLQ, /* A subscription's dead-letter queue, NAME.dlq. */
+    KIND_SUBSCRIPTION, /* A dedicated queue, which `subscription create` has created. */
+    KIND_DLQ,          /* A subscription's dead-letter queue, NAME.dlq. */
 };
 
 /* Returns the queue named by --queue. Without that option, returns the queue that the
@@ -29,7 +29,8 @@ const char *command_kind_name(enum queue_kind kind);
  * "subscription" gives KIND_QUEUE. */
 enum queue_kind command_noun_kind(const struct command *command);
 /* Looks up a queue, topic or subscription by name and kind. KIND_QUEUE matches every
- * kind. The caller must have one of the permissions in command->queue_permissions on
+ * kind, and KIND_SUBSCRIPTION also matches any queue that is bound to a topic.
+ * The caller must have one of the permissions in command->queue_permissions on
  * the object. If that mask is 0, permission to see the object is enough. On failure,
  * sends an error reply, frees the command and returns NULL.
  *
@@ -54,13 +55,9 @@ typedef void
 command_put_cb(struct command *command, struct json_writer *w, const struct queue *q);
 
 /* Replies to a list command with a JSON array whose member name is `name`. Calls put_cb
- * for each queue that the caller may see. --queue and --subscription select a single
- * queue, and --topic selects a topic and its subscriptions. Takes ownership of the
- * command. */
-void command_list(struct command *command,
-
-                  const char *name,
-                  command_put_cb *put_cb);
+ * for each queue that the caller may see. --queue selects a single queue. Takes
+ * ownership of the command. */
+void command_list(struct command *command, const char *name, command_put_cb *put_cb);
 /* Fails and frees the command with the error that corresponds to a broker status.
  * not_found is the message for ST_NOTFOUND. */
 void

@@ -4,7 +4,6 @@
 
 #include "broker/access.h"
 #include "broker/quota.h"
-#include "queue/subscription.h"
 
 #include <string.h>
 
@@ -74,12 +73,71 @@ command_tenant(const struct command *command)
     return tenant_of_key(s, command->caller->number, q);
 }
 
+/* Returns the first subscription of q that follows `after` and whose topic controls q, or NULL.
+ * If `after` is NULL, the search starts at the beginning. A subscription that SNS created
+ * outlives its queue and gives its topic no control. */
+static const struct subscription *
+next_controlling(const struct command *command,
+                 const struct queue *q,
+                 const struct subscription *after)
+{
+    if (!q->is_dedicated)
+        return NULL;
+    const struct subscription *sub =
+        after != NULL ? subscription_next_of(after)
+                      : subscription_first_of(replica_state(command->node->replica),
+                                              slice_from_text(q->name));
+    while (sub != NULL && sub->fields.options.outlives_queue)
+        sub = subscription_next_of(sub);
+    return sub;
+}
+
+const char *
+caller_controlling_topic(const struct command *command,
+                         const struct queue *q,
+                         uint8_t permissions)
+{
+    const struct subscription *sub = NULL;
+    const char *name = NULL;
+    while ((sub = next_controlling(command, q, sub)) != NULL) {
+        name = sub->topic->name;
+        if (!caller_has(command, permissions, name))
+            break;
+    }
+    return name;
+}
+
 bool
 caller_may_see(const struct command *command, const struct queue *q)
 {
+    const struct subscription *sub = NULL;
+    if (caller_has(command, ACCESS_TO_SEE, q->name))
+        return true;
+    while ((sub = next_controlling(command, q, sub)) != NULL)
+        if (caller_has(command, ACCESS_TO_SEE, sub->topic->name))
+            return true;
+    return false;
+}
+
+bool
+caller_may_see_subscription(const struct command *command,
+                            const struct subscription *sub)
+{
+    return caller_has(command, ACCESS_TO_SEE, subscription_queue_name(sub)) ||
+           caller_has(command, ACCESS_TO_SEE, sub->topic->name);
+}
+
+bool
+caller_may_see_task(const struct command *command,
+                    const struct queue *q,
+                    const struct queue_task *task)
+{
+    if (!task_is_replay(task->kind))
+        return caller_may_see(command, q);
+    const struct queue *topic =
+        state_queue(replica_state(command->node->replica), task->topic);
     return caller_has(command, ACCESS_TO_SEE, q->name) ||
-           (q->subscription != NULL &&
-            caller_has(command, ACCESS_TO_SEE, q->subscription->topic->name));
+           (topic != NULL && caller_has(command, ACCESS_TO_SEE, topic->name));
 }
 
 /* Records a passed permission check in the grant, so that grant_is_valid() can repeat

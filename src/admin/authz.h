@@ -8,6 +8,8 @@
 #define HF_ADMIN_AUTHZ_H
 
 #include "admin/socket.h"
+#include "queue/subscription.h"
+#include "queue/task.h"
 #include "rpc/access.h"
 
 /* Pass this in place of a queue name to check for a permission on all queues. It is not
@@ -23,9 +25,26 @@ bool caller_admit(struct command *command,
 /* Returns true if the command's caller has at least one of the given permissions on the
  * given queue name. */
 bool caller_has(const struct command *command, uint8_t permissions, const char *name);
-/* Returns true if the caller may see q. Permission to see a topic includes its
- * subscriptions. */
+/* Returns true if the caller may see q. Permission to see a topic includes the dedicated
+ * queues that the topic controls (caller_controlling_topic()), but no other queue. */
 bool caller_may_see(const struct command *command, const struct queue *q);
+/* Returns true if the caller has permission to see the subscription's topic or its queue. */
+bool caller_may_see_subscription(const struct command *command,
+                                 const struct subscription *sub);
+/* Returns true if the caller may see a task of q. Permission to see a topic includes the
+ * replays from that topic, but not those from other topics. */
+bool caller_may_see_task(const struct command *command,
+                         const struct queue *q,
+                         const struct queue_task *task);
+/* Returns the stored name of a topic that controls q, or NULL if no topic does.
+ *
+ * A topic controls a dedicated queue (queue/subscription.h) that an admin command has bound to
+ * it. A caller with a permission on every such topic may set the queue's daily limits or delete
+ * the queue. The result is therefore a topic on which the caller has none of `permissions`, if
+ * there is such a topic. The name is borrowed from the topic. */
+const char *caller_controlling_topic(const struct command *command,
+                                     const struct queue *q,
+                                     uint8_t permissions);
 /* Checks permissions like caller_has(), and records the check in command->grant so that
  * caller_recheck() can repeat it. If the check fails, replies with FAILURE_DENIED,
  * frees the command and returns false. */

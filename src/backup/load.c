@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "queue/access.h"
 #include "queue/subscription.h"
+#include "queue/topic.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -151,9 +152,19 @@ backup_unload(struct loaded_backup *l)
 bool
 backup_includes(const struct state *s, const struct queue *q, const struct queue *kept)
 {
-    return q == kept ||
-           (kept->subscription != NULL &&
-            (q == kept->subscription->topic || q == queue_dead_target(s, kept)));
+    if (q == kept)
+        return true;
+    return q->topic != NULL ? subscription_find(q, slice_from_text(kept->name)) != NULL
+                            : queue_of_dlq(s, q) == kept;
+}
+
+/* Deletes the topic's subscriptions whose queues do not exist. */
+static void
+drop_unused_subscriptions(struct state *s, const struct topic *t)
+{
+    for (uint32_t i = t->subscription_count; i > 0; i--)
+        if (t->subscriptions[i - 1]->queue == NULL)
+            subscription_delete(s, t->subscriptions[i - 1]);
 }
 
 int
@@ -166,14 +177,19 @@ backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
     if (kept == NULL)
         return backup_fail(o, EXIT_NOT_FOUND, "%s: the backup has no queue '%s'",
                            backup_name(o), o->queue);
-    /* Delete the newest queue first, so that a subscription is deleted before its
-     * topic. */
+    /* Delete the newest queue first, so that a dedicated queue is deleted before its
+     * dead-letter queue. */
     for (struct list_node *node = s->queues.head.prev; node != &s->queues.head;) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         node = node->prev;
         struct record record = {.type = RECORD_QUEUE_DELETE, .queue = q->number};
         if (!backup_includes(s, q, kept))
             state_apply_record(s, &record, s->timestamp_ms);
+    }
+    LIST_FOREACH (node, &s->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (q->topic != NULL)
+            drop_unused_subscriptions(s, q->topic);
     }
     const struct tree_node *key;
     while ((key = tree_first(&s->access)) != NULL) {

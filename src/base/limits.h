@@ -133,33 +133,37 @@
 /* Limits of the core thread. */
 /* The maximum number of messages that one step of a bulk operation, such as a purge or
  * redrive, scans. */
-#define LIMIT_BULK_MESSAGES     10000
+#define LIMIT_BULK_MESSAGES            10000
 /* Once a log entry reaches this size, no more records are added to it. The Raft log
  * retains RLOG_TRAILING_ENTRIES entries after each snapshot, so this limit also bounds
  * disk usage. */
-#define LIMIT_ENTRY_CLOSE_BYTES (256u << 10)
+#define LIMIT_ENTRY_CLOSE_BYTES        (256u << 10)
 /* The maximum size of a log entry. One message needs at most about 6 MiB. */
-#define LIMIT_ENTRY_BYTES       (8u << 20)
-#define LIMIT_QUEUES            10000
+#define LIMIT_ENTRY_BYTES              (8u << 20)
+#define LIMIT_QUEUES                   10000
 /* The maximum number of subscriptions per topic. */
-#define LIMIT_SUBSCRIPTIONS     2000
+#define LIMIT_SUBSCRIPTIONS            2000
+/* The maximum memory of all subscriptions with their filters, without any messages. */
+#define LIMIT_SUBSCRIPTIONS_BYTES      (64u << 20)
+/* The maximum size of the data that a protocol keeps with a subscription. */
+#define LIMIT_SUBSCRIPTION_NOTES_BYTES 4096
 /* The maximum size of a topic message's kind, which is a category such as "article". */
-#define LIMIT_KIND_BYTES        64
+#define LIMIT_KIND_BYTES               64
 /* The maximum size of a topic message's subject, such as "news/sport". */
-#define LIMIT_PATH_BYTES        255
+#define LIMIT_PATH_BYTES               255
 /* The maximum size of the list of message kinds in a subscription's filter, including
  * the commas. */
-#define LIMIT_KINDS_BYTES       255
-#define LIMIT_QUEUE_NAME_BYTES  120
+#define LIMIT_KINDS_BYTES              255
+#define LIMIT_QUEUE_NAME_BYTES         120
 /* The maximum size of a queue name that is used as part of a host name. */
-#define LIMIT_HOST_LABEL_BYTES  63
+#define LIMIT_HOST_LABEL_BYTES         63
 /* The maximum size of the unreplicated (durability 0) messages that a leader forwards
  * when it transfers leadership. */
-#define LIMIT_TRANSFER_BYTES    (64u << 20)
+#define LIMIT_TRANSFER_BYTES           (64u << 20)
 /* How far the time in a message id may be ahead of the timestamp of the last committed
  * log entry. A new leader's ids start this far ahead, so they exceed every id that
  * clients have seen. */
-#define LIMIT_ID_AHEAD_MS       2000
+#define LIMIT_ID_AHEAD_MS              2000
 
 /* Limits of the cluster. The Raft log's window sizes are in raft/internal.h. */
 /* How long clients wait for a new leader during a failover. It is also how long a

@@ -53,7 +53,7 @@ access_denies(const struct state *s,
               const struct queue *q,
               const struct access_verdict *verdict)
 {
-    bool is_dlq = q != NULL && subscription_of_dlq(s, q) != NULL;
+    bool is_dlq = q != NULL && queue_of_dlq(s, q) != NULL;
     return is_dlq ? verdict->denies_dlq : verdict->denies_queue;
 }
 

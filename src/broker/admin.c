@@ -485,7 +485,7 @@ admin_bulk(struct broker *b, struct client *c, struct request *r)
 {
     uint64_t required_batch = 0;
     bool needs_task = r->admin->command == ADMIN_REDRIVE && !r->admin->bulk.is_dry &&
-                      c->lq->queue->subscription != NULL;
+                      c->lq->queue->is_dedicated;
     unsigned code = r->code != 0 ? r->code
                     : needs_task ? FAILURE_NEEDS_TASK
                                  : code_of(run_bulk(b, c, r, &required_batch));

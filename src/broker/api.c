@@ -47,7 +47,7 @@ may_browse(const struct broker *b,
            const struct api_request *request)
 {
     return request->operation == API_RECEIVE && request->verdict.may_browse &&
-           q != NULL && subscription_of_dlq(b->state, q) != NULL;
+           q != NULL && queue_of_dlq(b->state, q) != NULL;
 }
 
 unsigned

@@ -38,9 +38,19 @@ broker_set_actor(struct broker *b, const struct actor *actor)
         actor_set(&b->actor, ACTOR_CLUSTER, VIA_NONE, slice_of(NULL, 0));
 }
 
-/* Starts building an event about q, which may be NULL. If q is a subscription's
- * dead-letter queue (NAME.dlq), an audit event is filed under the subscription, so that
- * it is visible to those who may inspect the subscription. */
+static void
+set_topic(struct draft *d, const struct subscription *sub)
+{
+    if (sub == NULL)
+        return;
+    d->fields.topic = sub->topic->number;
+    d->fields.topic_name = slice_from_text(sub->topic->name);
+}
+
+/* Starts building an event about q, which may be NULL. If q is a dedicated queue's
+ * dead-letter queue (NAME.dlq), an audit event is filed under the dedicated queue, so that
+ * it is visible to those who may inspect that queue. If the queue has exactly one
+ * subscription, the event also names its topic. */
 static void
 begin(const struct broker *b,
       struct draft *d,
@@ -55,17 +65,14 @@ begin(const struct broker *b,
     json_write_begin(&d->w, &d->details);
     if (q == NULL)
         return;
-    const struct queue *owner = subscription_of_dlq(b->state, q);
+    const struct queue *owner = queue_of_dlq(b->state, q);
     if (owner != NULL && events_action_is_in(action, EVENTS_AUDIT)) {
         json_put_string(&d->w, "queue", q->name);
         q = owner;
     }
     d->fields.queue = q->number;
     d->fields.name = slice_from_text(q->name);
-    if (q->subscription != NULL) {
-        d->fields.topic = q->subscription->topic->number;
-        d->fields.topic_name = slice_from_text(q->subscription->topic->name);
-    }
+    set_topic(d, queue_only_subscription(b->state, q));
 }
 
 static void
@@ -115,37 +122,79 @@ put_setting(const struct broker *b, struct draft *d, enum setting_id id, uint64_
     }
 }
 
+/* A filter policy can be too large for an event, so the event has only its beginning. */
 static void
-put_filter(struct draft *d, const struct filter *filter)
+put_options(struct draft *d, const struct subscription_options *options)
 {
-    json_put_string(&d->w, "kinds", filter->kinds);
-    json_put_string(&d->w, "prefix", filter->prefix);
+    struct slice kinds = slice_of("", 0);
+    struct slice prefix = kinds;
+    if (options->language == FILTER_LABELS)
+        filter_labels_split(options->filter, &kinds, &prefix);
+    json_put_text(&d->w, "kinds", kinds);
+    json_put_text(&d->w, "prefix", prefix);
+    if (options->language > FILTER_LABELS && utf8_is_valid(options->filter)) {
+        json_put_text(&d->w, "policy", utf8_prefix(options->filter, DETAIL_TEXT_BYTES));
+        json_put_string(&d->w, "policy_scope",
+                        options->language == FILTER_SNS_BODY ? "body" : "attributes");
+    }
+    if (options->form != FORM_NATIVE)
+        json_put_string(&d->w, "form", delivery_form_name(options->form));
+    if (options->fallback.size > 0)
+        json_put_text(&d->w, "fallback_queue", options->fallback);
+}
+
+static void
+put_changed_settings(const struct broker *b, struct draft *d, const struct queue *q)
+{
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+        if (q->settings[id] != b->queue_settings[id])
+            put_setting(b, d, id, q->settings[id]);
 }
 
 void
 audit_creation(struct broker *b, const struct queue *q)
 {
     struct draft d;
-    if (q->subscription != NULL) {
-        begin(b, &d, EVENT_SUBSCRIPTION_CREATE, q);
-        put_filter(&d, &q->subscription->fields.filter);
-        put_unless_zero(&d, "from_ms", q->subscription->fields.from_ms);
-    } else {
-        begin(b, &d, q->topic != NULL ? EVENT_TOPIC_CREATE : EVENT_QUEUE_CREATE, q);
-    }
-    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
-        if (q->settings[id] != b->queue_settings[id])
-            put_setting(b, &d, id, q->settings[id]);
+    begin(b, &d, q->topic != NULL ? EVENT_TOPIC_CREATE : EVENT_QUEUE_CREATE, q);
+    put_changed_settings(b, &d, q);
+    finish(b, &d);
+}
+
+/* Starts building an event about a subscription. The event is filed under the subscription's
+ * queue, or under its topic if the queue is missing. */
+static void
+begin_subscription(const struct broker *b,
+                   struct draft *d,
+                   enum event_action action,
+                   const struct subscription *sub)
+{
+    begin(b, d, action, sub->queue != NULL ? sub->queue : sub->topic);
+    set_topic(d, sub);
+    if (sub->queue == NULL)
+        json_put_text(&d->w, "queue", sub->fields.queue);
+}
+
+void
+audit_subscribe(struct broker *b, const struct subscription *sub, bool has_new_queue)
+{
+    struct draft d;
+    begin_subscription(b, &d, EVENT_SUBSCRIPTION_CREATE, sub);
+    put_options(&d, &sub->fields.options);
+    put_unless_zero(&d, "from_ms", sub->fields.position.from_ms);
+    if (has_new_queue)
+        put_changed_settings(b, &d, sub->queue);
     finish(b, &d);
 }
 
 void
-audit_subscription(struct broker *b, const struct queue *q, enum event_action action)
+audit_subscription(struct broker *b,
+                   const struct subscription *sub,
+                   enum event_action action)
 {
     struct draft d;
-    begin(b, &d, action, q);
+    begin_subscription(b, &d, action, sub);
     if (action == EVENT_FILTER)
-        put_filter(&d, &q->subscription->fields.filter);
+        put_options(&d, &sub->fields.options);
     finish(b, &d);
 }
 
@@ -155,9 +204,9 @@ audit_deletion(struct broker *b, const struct queue *q)
     struct draft d;
     if (q->topic != NULL) {
         begin(b, &d, EVENT_TOPIC_DELETE, q);
+        put_unless_zero(&d, "subscriptions", q->topic->subscription_count);
     } else {
-        begin(b, &d,
-              q->subscription != NULL ? EVENT_SUBSCRIPTION_DELETE : EVENT_QUEUE_DELETE,
+        begin(b, &d, q->is_dedicated ? EVENT_SUBSCRIPTION_DELETE : EVENT_QUEUE_DELETE,
               q);
         json_put_u64(&d.w, "messages", q->counts.messages);
     }
@@ -385,6 +434,7 @@ audit_task(struct broker *b,
     if (task->kind == TASK_DRY_REPLAY)
         return;
     begin(b, &d, has_ended ? EVENT_TASK_END : EVENT_TASK_START, q);
+    set_topic(&d, subscription_of_task(b->state, q, task));
     uuid_format(&task->id, id);
     json_put_string(&d.w, "task", id);
     if (has_ended && b->actor.kind == ACTOR_CLUSTER)
@@ -445,12 +495,15 @@ due_ms(const struct queue *q, uint64_t unreported, uint64_t notified_ms)
                : notified_ms + 1000 * q->settings[SETTING_NOTIFICATION_INTERVAL_SECS];
 }
 
+/* Returns the number of messages that the subscriptions of q have missed. */
 static uint64_t
-missed_since(const struct queue *q)
+count_missed(const struct state *s, const struct queue *q)
 {
-    return q->subscription == NULL
-               ? 0
-               : q->subscription->fields.missed - q->notified.missed;
+    uint64_t missed = 0;
+    const struct subscription *sub = subscription_first_of(s, slice_from_text(q->name));
+    for (; sub != NULL; sub = subscription_next_of(sub))
+        missed += sub->fields.position.missed;
+    return missed;
 }
 
 void
@@ -458,7 +511,7 @@ notifications_schedule(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     uint64_t dead_ms = due_ms(q, q->notified.dead_since, q->notified.dead_ms);
-    uint64_t missed_ms = due_ms(q, missed_since(q), q->notified.missed_ms);
+    uint64_t missed_ms = due_ms(q, q->notified.missed_since, q->notified.missed_ms);
     uint64_t at_ms = dead_ms < missed_ms ? dead_ms : missed_ms;
     struct timer *timer = &lq->timers[TIMER_NOTIFICATION];
     /* Leave a timer that is already due alone. Setting it again would postpone it by 1
@@ -495,8 +548,8 @@ notifications_send(struct broker *b, struct leader_queue *lq)
     if (due_ms(q, q->notified.dead_since, q->notified.dead_ms) <= b->clock.time_ms)
         add_notification(b, q, EVENT_DEAD_LETTERS, q->notified.dead_since,
                          queue_dead_letters(b->state, q));
-    if (due_ms(q, missed_since(q), q->notified.missed_ms) <= b->clock.time_ms)
-        add_notification(b, q, EVENT_MISSED, missed_since(q),
-                         q->subscription->fields.missed);
+    if (due_ms(q, q->notified.missed_since, q->notified.missed_ms) <= b->clock.time_ms)
+        add_notification(b, q, EVENT_MISSED, q->notified.missed_since,
+                         count_missed(b->state, q));
     notifications_schedule(b, lq);
 }

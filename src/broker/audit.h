@@ -12,6 +12,8 @@
 struct broker;
 struct leader_queue;
 
+struct subscription;
+
 /* Sets the current actor to a copy of actor, or to the cluster if actor is NULL.
  * Decisions are attributed to that actor until the next call of this function or of
  * broker_tick(). broker_handle() sets the actor itself. */
@@ -44,11 +46,17 @@ void audit_record(struct broker *b, const struct record *record);
 
 /* Adds the event for a raised format version, after the change is applied. */
 void audit_format_version(struct broker *b);
-/* Adds the event for a new queue, topic or subscription. */
+/* Adds the event for a new queue or topic. */
 void audit_creation(struct broker *b, const struct queue *q);
-/* Adds EVENT_FILTER, EVENT_PAUSE or EVENT_RESUME, after the change is applied. */
+/* Adds the event for a new subscription. If has_new_queue is true, the event also stands for the
+ * creation of the subscription's queue, and includes its settings. */
 void
-audit_subscription(struct broker *b, const struct queue *q, enum event_action action);
+audit_subscribe(struct broker *b, const struct subscription *sub, bool has_new_queue);
+/* Adds EVENT_FILTER, EVENT_PAUSE or EVENT_RESUME after the change is applied, or
+ * EVENT_SUBSCRIPTION_DELETE before it is applied. */
+void audit_subscription(struct broker *b,
+                        const struct subscription *sub,
+                        enum event_action action);
 /* Adds the audit event for a purge or redrive of count messages. is_by_text is true if
  * they were selected by the failure reason that a consumer gave. The event omits that
  * text, because not every reader of the audit log may see it. */

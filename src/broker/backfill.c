@@ -12,12 +12,15 @@
  * topic. */
 #include "broker/backfill.h"
 
+#include "base/mem.h"
 #include "broker/audit.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
+#include "broker/publish.h"
 #include "broker/subscription_budget.h"
 #include "broker/task.h"
+#include "queue/backlog.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
@@ -33,9 +36,16 @@
 #define STALLED_MS     1000
 #define CROWDED_BYTES  (1u << 20)
 
+/* The leader's state for a subscription that is catching up with its topic. */
+struct catch_up {
+    struct list_node in_catch_ups; /* The node in leader_queue.catch_ups. */
+    struct timer timer;
+    struct backfill backfill;
+};
+
 /* --- Subscriptions --- */
 
-/* The remaining capacity of a subscription. The last message may exceed the byte limit,
+/* The remaining capacity of a subscription's queue. The last message may exceed the byte limit,
  * so that a large message cannot block a backfill forever. */
 struct capacity {
     uint64_t messages;
@@ -54,13 +64,15 @@ left_of(uint64_t max, uint64_t used)
     return max - min(max, used);
 }
 
-/* Returns true if the subscription's dead-letter queue has reached one of its limits or
+/* Returns true if q is a dedicated queue whose dead-letter queue has reached one of its limits or
  * its share of the disk (broker/disk_space.h). A full dead-letter queue still accepts
- * dead letters, so the subscription must stop accepting messages to bound its
+ * dead letters, so the dedicated queue must stop accepting messages to bound its
  * growth. */
 static bool
 has_full_dlq(const struct broker *b, const struct queue *q)
 {
+    if (!q->is_dedicated)
+        return false;
     /* The lookup is cached, because it would otherwise be repeated for each published message. */
     struct leader_queue *lq = leader_queue_of(q);
     if (lq->dlq_version != b->state->queue_cache_version) {
@@ -72,34 +84,52 @@ has_full_dlq(const struct broker *b, const struct queue *q)
             (lq->dlq->counts.paged > 0 && !disk_space_allows(b, lq->dlq, 0)));
 }
 
-/* Returns how many more messages and bytes the subscription can accept. The result is
- * bounded by quarters/4 of the subscription's limits and of its share of the memory
- * budget (broker/subscription_budget.h).
+/* Returns how many more bytes of messages the subscription's queue may keep in memory, if it may
+ * use quarters/4 of what it is allowed. A dedicated queue is limited by its share of the memory
+ * budget (broker/subscription_budget.h). Another queue pages its messages out, so it is limited
+ * as for a direct publish.
  *
- * If more than half of the node's message memory is in use, the subscription's byte
- * limit drops to CROWDED_BYTES, because its backlog can wait in the archive instead. */
-static struct capacity
-capacity_of(const struct broker *b, const struct queue *q, unsigned quarters)
+ * If more than half of the node's message memory is in use, the limit drops to CROWDED_BYTES,
+ * because the backlog can wait in the archive instead. */
+static uint64_t
+resident_bytes_left(const struct broker *b,
+                    const struct subscription *sub,
+                    unsigned quarters)
 {
+    const struct queue *q = sub->queue;
     uint64_t stored_bytes = broker_stored_bytes(b);
-    uint64_t max_bytes = q->settings[SETTING_MAX_MESSAGES_MEMORY];
-    if (has_full_dlq(b, q))
-        return (struct capacity){0, 0};
+    uint64_t max_bytes = q->is_dedicated ? UINT64_MAX : publish_resident_max(b, q);
     if (stored_bytes > b->messages_max / 2) {
-        /* The subscription accepts no messages while its dead-letter queue uses much
+        /* A dedicated queue accepts no messages while its dead-letter queue uses much
          * memory. That queue may have no limits, so a broken consumer could otherwise
          * fill the node's memory with dead letters. */
-        const struct queue *dlq = queue_dead_target(b->state, q);
+        const struct queue *dlq =
+            q->is_dedicated ? queue_dead_target(b->state, q) : NULL;
         bool has_large_dlq = dlq != NULL && queue_resident_bytes(dlq) > CROWDED_BYTES;
         max_bytes = has_large_dlq ? 0 : min(max_bytes, CROWDED_BYTES);
     }
+    uint64_t left =
+        min(left_of(max_bytes / 4 * quarters,
+                    queue_resident_bytes(q) + leader_queue_of(q)->presettled_bytes),
+            left_of(b->messages_max, stored_bytes));
+    return q->is_dedicated ? min(left, subscription_budget_left(b, sub, quarters))
+                           : left;
+}
+
+/* Returns how many more messages and bytes the subscription's queue can accept before it has
+ * reached quarters/4 of its limits. */
+static struct capacity
+capacity_of(const struct broker *b, const struct subscription *sub, unsigned quarters)
+{
+    const struct queue *q = sub->queue;
+    if (has_full_dlq(b, q) || (q->counts.paged > 0 && !disk_space_allows(b, q, 0)))
+        return (struct capacity){0, 0};
     return (struct capacity){
         left_of((q->settings[SETTING_MAX_MESSAGES] * quarters + 3) / 4,
                 q->counts.messages),
-        min(left_of(max_bytes / 4 * quarters,
+        min(left_of(q->settings[SETTING_MAX_MESSAGES_MEMORY] / 4 * quarters,
                     q->counts.memory_bytes + leader_queue_of(q)->presettled_bytes),
-            min(left_of(b->messages_max, stored_bytes),
-                subscription_budget_left(b, q, quarters))),
+            resident_bytes_left(b, sub, quarters)),
     };
 }
 
@@ -110,40 +140,51 @@ has_capacity(struct capacity capacity)
 }
 
 bool
-subscription_has_capacity(const struct broker *b, const struct queue *q)
+subscription_has_capacity(const struct broker *b, const struct subscription *sub)
 {
-    return has_capacity(capacity_of(b, q, 4));
+    return has_capacity(capacity_of(b, sub, 4));
 }
 
 void
-subscription_apply(struct broker *b,
-                   const struct queue *q,
-                   const struct subscription_fields *fields,
-                   bool is_sync)
+subscription_move(struct broker *b,
+                  const struct subscription *sub,
+                  const struct subscription_position *position,
+                  bool is_sync)
 {
-    struct leader_queue *lq = leader_queue_of(q);
+    struct leader_queue *lq = sub->queue == NULL ? NULL : leader_queue_of(sub->queue);
     struct record record;
-    record.type = RECORD_SUBSCRIPTION_SET;
-    record.queue = q->number;
-    record.subscription = *fields;
+    record.type = RECORD_SUBSCRIPTION_SEEK;
+    record.queue = sub->topic->number;
+    record.subscription =
+        (struct subscription_fields){.queue = sub->fields.queue, .position = *position};
     batch_begin(b, is_sync);
-    subscription_set(b->state, lq->queue, fields);
+    subscription_seek(b->state, subscription_find(sub->topic, sub->fields.queue),
+                      position);
     batch_add(b, lq, &record);
-    notifications_schedule(b, lq);
-    lq->backfill.progress_ms = b->clock.time_ms;
-    timer_set(b, &lq->timers[TIMER_CATCH_UP], 0);
+    if (lq != NULL)
+        notifications_schedule(b, lq);
+    catch_up_update(b, sub);
 }
 
+/* A queue has at most one subscription to each topic. */
+_Static_assert(LIMIT_QUEUES *(BATCH_RECORD_FIXED_BYTES + LIMIT_QUEUE_NAME_BYTES) <=
+                   BATCH_GROUP_MAX_BYTES / 2,
+               "the records of subscriptions_skip_lag() could exceed the size limit of "
+               "a log entry");
+
 void
-subscription_skip_lag(struct broker *b, const struct queue *q)
+subscriptions_skip_lag(struct broker *b, const struct queue *q)
 {
-    struct subscription_fields fields = q->subscription->fields;
-    if (!fields.is_behind || fields.is_paused)
-        return;
-    backfill_fini(b, &leader_queue_of(q)->backfill);
-    fields.is_behind = false;
-    fields.cursor = q->subscription->topic->topic->end;
-    subscription_apply(b, q, &fields, true);
+    const struct subscription *sub =
+        subscription_first_of(b->state, slice_from_text(q->name));
+    for (; sub != NULL; sub = subscription_next_of(sub)) {
+        struct subscription_position position = sub->fields.position;
+        if (!position.is_behind || position.is_paused)
+            continue;
+        position.is_behind = false;
+        position.cursor = sub->topic->topic->end;
+        subscription_move(b, sub, &position, true);
+    }
 }
 
 void
@@ -192,7 +233,7 @@ request_read(
     enum read_class class = is_dry ? READ_DRY_REPLAY : READ_BACKFILL;
     if (reads_free_slots(b, class) <= (is_ahead ? 1 : 0))
         return;
-    const struct queue *topic = f->lq->queue->subscription->topic;
+    const struct queue *topic = state_queue(b->state, f->topic);
     const struct archive_segment *segment = topic_segment_at(topic->topic, position);
     uint32_t offset = (uint32_t)(position - segment->start.position);
     uint32_t wanted =
@@ -235,6 +276,7 @@ backfills_on_publish(struct broker *b,
 
 /* The parameters and results of one step. */
 struct step {
+    struct subscription *sub;
     /* The replay task, or NULL if the subscription is catching up with its topic. */
     const struct queue_task *task;
     bool is_dry;
@@ -259,20 +301,49 @@ is_in_queue(const struct queue *q, const struct uuid *id)
     return m != NULL && m->state != MESSAGE_DEAD;
 }
 
+/* Returns true if the backfill must wait before it adds a message with this id. Only a replay
+ * repeats messages, so only a replay also waits for paged-out messages that may have the id. */
 static bool
-is_wanted(const struct queue *q,
-          const struct step *step,
-          const struct record_publish *publish)
+must_wait_for(const struct backfill *f, const struct uuid *id)
+{
+    return is_in_queue(f->lq->queue, id) ||
+           (f->timer->kind == TIMER_TASK && backlog_may_contain(f->lq->queue, id));
+}
+
+/* A filter that exceeds its work limit lets the message pass, because the message has already
+ * been accepted. */
+static bool
+passes_filter(struct subscription *sub, const struct record_publish *publish)
+{
+    if (sub->fields.options.language == FILTER_NONE)
+        return true;
+    struct labels labels = envelope_read(publish->envelope).labels;
+    struct message_source source = {
+        .kind = labels.kind,
+        .subject = labels.subject,
+        .body = publish->body,
+        .attributes = publish->attributes,
+        .body_type = publish->fields.type,
+        .attributes_kind = publish->fields.attributes_kind,
+    };
+    struct filter_view view;
+    filter_view_init(&view, source);
+    bool passes = predicate_matches(subscription_predicate(sub), &view);
+    filter_view_fini(&view);
+    return passes;
+}
+
+static bool
+is_wanted(const struct step *step, const struct record_publish *publish)
 {
     const struct queue_task *task = step->task;
-    struct labels labels = envelope_read(publish->envelope).labels;
     if (topic_is_placeholder(publish))
         return false;
     if (task != NULL && task->key_size > 0 &&
         !slice_equal(publish->key, slice_of(task->key, task->key_size)))
         return false;
     return publish->fields.received_ms >= step->from_ms &&
-           filter_passes(&q->subscription->fields.filter, &labels);
+           passes_filter(step->sub, publish);
 }
 
 /* Adds a message to the step. Returns false if the subscription cannot accept it
@@ -283,8 +354,9 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
     if (!step->is_dry) {
         if (!has_capacity(step->capacity))
             return false;
-        if (is_in_queue(f->lq->queue, &publish->id)) {
-            f->awaited = publish->id;
+        struct uuid id = subscription_copy_id(step->sub, &publish->id);
+        if (must_wait_for(f, &id)) {
+            f->awaited = id;
             return false;
         }
         bytes_put_slice(&step->messages, publish->encoded);
@@ -321,8 +393,8 @@ scan(struct backfill *f, struct step *step, struct slice bytes)
             return ST_CORRUPT;
         step->is_past =
             step->task != NULL && publish.fields.received_ms >= step->task->before_ms;
-        if (step->is_past || (is_wanted(f->lq->queue, step, &publish) &&
-                              !add_message(f, step, &publish)))
+        if (step->is_past ||
+            (is_wanted(step, &publish) && !add_message(f, step, &publish)))
             return ST_FULL;
         step->cursor.position += publish.encoded.size;
         step->cursor.sequence++;
@@ -341,6 +413,7 @@ decide(struct broker *b, struct backfill *f, const struct step *step)
     record.type = RECORD_FEED;
     record.queue = f->lq->queue->number;
     record.feed = (struct record_feed){
+        .topic = f->topic,
         .task = step->task == NULL ? (struct uuid){{0}} : step->task->id,
         .cursor = step->cursor,
         .order = f->lq->queue->next_order,
@@ -384,7 +457,8 @@ use_reading(struct broker *b, struct backfill *f, struct step *step)
 static bool
 waits_for_disk(const struct broker *b, const struct backfill *f)
 {
-    return b->is_full && (f != &f->lq->backfill || f->lq->queue->waiting.count > 0);
+    return b->is_full &&
+           (f->timer->kind == TIMER_TASK || f->lq->queue->waiting.count > 0);
 }
 
 /* Runs one backfill step from step->cursor, which must point to a message in the
@@ -403,7 +477,7 @@ advance(struct broker *b, struct backfill *f, struct step *step)
     if (waits_for_disk(b, f) || b->has_memory_pressure)
         return AGAIN_MAX_MS;
     if (f->read.state == READ_IDLE && step->may_read &&
-        !is_in_queue(f->lq->queue, &f->awaited)) {
+        !must_wait_for(f, &f->awaited)) {
         f->awaited = (struct uuid){{0}};
         request_read(b, f, step->cursor.position, step->is_dry, false);
     }
@@ -434,7 +508,7 @@ backfill_waits_for(const struct broker *b, const struct backfill *f)
         return "a redrive or purge: the dead-letter queue is full";
     if (f->is_full)
         return "a consumer: the subscription is full";
-    if (is_in_queue(f->lq->queue, &f->awaited))
+    if (must_wait_for(f, &f->awaited))
         return "a consumer: the next message is still in the subscription";
     return f->failing_ms != 0 ? "an unreadable archive file: see 'archive status'"
                               : NULL;
@@ -458,7 +532,11 @@ backfill_replay(struct broker *b,
                 uint32_t max)
 {
     const struct queue *q = f->lq->queue;
-    const struct topic *t = q->subscription->topic->topic;
+    struct subscription *sub = subscription_of_task(b->state, q, task);
+    if (sub == NULL)
+        return (struct backfill_result){.is_done = true,
+                                        .failure = FAILURE_NO_SUBSCRIPTION};
+    const struct topic *t = sub->topic->topic;
     if (next_retained(t, task->cursor).sequence != task->cursor.sequence)
         return (struct backfill_result){.is_done = true,
                                         .failure = FAILURE_ARCHIVE_GONE};
@@ -471,12 +549,13 @@ backfill_replay(struct broker *b,
 
     uint64_t ready = q->waiting.count - f->lq->delayed;
     struct step step = {
+        .sub = sub,
         .task = task,
         .is_dry = task->kind == TASK_DRY_REPLAY,
         .from_ms = task->from_ms,
         /* A replay fills at most half of the subscription. The rest is for new
          * messages. */
-        .capacity = capacity_of(b, q, 2),
+        .capacity = capacity_of(b, sub, 2),
         .cursor = task->cursor,
     };
     step.capacity.messages =
@@ -492,33 +571,108 @@ backfill_replay(struct broker *b,
     return (struct backfill_result){step.is_past, 0, step.count, pause_ms};
 }
 
-void
-backfill_catch_up(struct broker *b, struct leader_queue *lq)
+/* --- Catch-up --- */
+
+static struct catch_up *
+catch_up_of(const struct list_node *node)
 {
-    const struct queue *q = lq->queue;
-    const struct topic *t = q->subscription->topic->topic;
-    struct subscription_fields fields = q->subscription->fields;
-    struct backfill *f = &lq->backfill;
-    if (!fields.is_behind || fields.is_paused) {
-        backfill_fini(b, f);
+    return CONTAINER_OF(node, struct catch_up, in_catch_ups);
+}
+
+static struct catch_up *
+catch_up_find(const struct subscription *sub)
+{
+    if (sub->queue == NULL)
+        return NULL;
+    LIST_FOREACH (node, &leader_queue_of(sub->queue)->catch_ups)
+        if (catch_up_of(node)->backfill.topic == sub->topic->number)
+            return catch_up_of(node);
+    return NULL;
+}
+
+static void
+catch_up_free(struct broker *b, struct catch_up *catch_up)
+{
+    if (catch_up == NULL)
+        return;
+    timer_cancel(b, &catch_up->timer);
+    backfill_fini(b, &catch_up->backfill);
+    list_remove(&catch_up->in_catch_ups);
+    mem_free(catch_up);
+}
+
+void
+catch_up_drop(struct broker *b, const struct subscription *sub)
+{
+    catch_up_free(b, catch_up_find(sub));
+}
+
+void
+catch_up_update(struct broker *b, const struct subscription *sub)
+{
+    struct catch_up *catch_up = catch_up_find(sub);
+    const struct subscription_position *position = &sub->fields.position;
+    if (sub->queue == NULL || !position->is_behind || position->is_paused) {
+        catch_up_free(b, catch_up);
         return;
     }
+    if (catch_up == NULL) {
+        struct leader_queue *lq = leader_queue_of(sub->queue);
+        catch_up = mem_calloc(1, sizeof *catch_up);
+        catch_up->timer.kind = TIMER_CATCH_UP;
+        catch_up->timer.owner = catch_up;
+        catch_up->backfill = (struct backfill){
+            .lq = lq, .topic = sub->topic->number, .timer = &catch_up->timer};
+        list_push_back(&lq->catch_ups, &catch_up->in_catch_ups);
+    }
+    catch_up->backfill.progress_ms = b->clock.time_ms;
+    timer_set(b, &catch_up->timer, 0);
+}
+
+void
+catch_ups_begin(struct broker *b, struct leader_queue *lq)
+{
+    const struct subscription *sub =
+        subscription_first_of(b->state, slice_from_text(lq->queue->name));
+    list_init(&lq->catch_ups);
+    for (; sub != NULL; sub = subscription_next_of(sub))
+        if (sub->fields.position.is_behind)
+            catch_up_update(b, sub);
+}
+
+void
+catch_ups_drop(struct broker *b, struct leader_queue *lq)
+{
+    LIST_FOREACH_SAFE (node, &lq->catch_ups)
+        catch_up_free(b, catch_up_of(node));
+}
+
+void
+catch_up_step(struct broker *b, struct catch_up *catch_up)
+{
+    struct backfill *f = &catch_up->backfill;
+    struct subscription *sub = subscription_find(state_queue(b->state, f->topic),
+                                                 slice_from_text(f->lq->queue->name));
+    assert(sub != NULL && "deleting a subscription must end its catch-up");
+    const struct topic *t = sub->topic->topic;
+    struct subscription_position position = sub->fields.position;
     struct step step = {
-        /* Read only when the subscription is less than three quarters full. Otherwise
-         * it would fall behind again immediately. */
-        .may_read = has_capacity(capacity_of(b, q, 3)),
-        .from_ms = fields.from_ms,
-        .capacity = capacity_of(b, q, 4),
-        .cursor = next_retained(t, fields.cursor),
+        .sub = sub,
+        /* Read only when the queue is less than three quarters full. Otherwise the
+         * subscription would fall behind again immediately. */
+        .may_read = has_capacity(capacity_of(b, sub, 3)),
+        .from_ms = position.from_ms,
+        .capacity = capacity_of(b, sub, 4),
+        .cursor = next_retained(t, position.cursor),
     };
-    uint64_t missed = step.cursor.sequence - fields.cursor.sequence;
+    uint64_t missed = step.cursor.sequence - position.cursor.sequence;
     if (missed == 0 && step.cursor.position < t->end.position)
         timer_set(b, f->timer, b->clock.time_ms + advance(b, f, &step));
-    fields.is_behind = step.cursor.sequence < t->end.sequence;
-    if (missed == 0 && fields.is_behind)
+    position.is_behind = step.cursor.sequence < t->end.sequence;
+    if (missed == 0 && position.is_behind)
         return;
     backfill_fini(b, f);
-    fields.cursor = step.cursor;
-    fields.missed += missed;
-    subscription_apply(b, q, &fields, false);
+    position.cursor = step.cursor;
+    position.missed += missed;
+    subscription_move(b, sub, &position, false);
 }

@@ -13,13 +13,16 @@
 #define REPLAY_WAITING_MESSAGES 10000
 #define REPLAY_WAITING_BYTES    (8u << 20)
 
+struct catch_up;
 struct leader_queue;
+struct subscription;
 
 /* The state of one backfill, which copies archived messages into a subscription. Its
- * owner (a replay's task runner or the subscription's leader queue) embeds it and sets
- * lq and timer. */
+ * owner (a replay's task runner or a struct catch_up) embeds it and sets
+ * lq, topic and timer. */
 struct backfill {
-    struct leader_queue *lq; /* The subscription. */
+    struct leader_queue *lq; /* The subscription's queue. */
+    uint32_t topic;          /* The queue number of the subscription's topic. */
     struct timer *timer;     /* The owner's timer, which runs the next step. */
     struct read read;
     /* The node in the list broker.backfills. The backfill is in that list while `read`
@@ -63,8 +66,15 @@ void backfill_fini(struct broker *b, struct backfill *f);
 /* If the backfill has made no progress for at least a second, returns a static text
  * that names what it waits for. Returns NULL otherwise, or if the cause is unknown. */
 const char *backfill_waits_for(const struct broker *b, const struct backfill *f);
-/* Runs one catch-up step for a subscription when TIMER_CATCH_UP fires. */
-void backfill_catch_up(struct broker *b, struct leader_queue *lq);
+/* Runs one catch-up step of a subscription when its TIMER_CATCH_UP fires. Frees catch_up if the
+ * subscription no longer needs it. */
+void catch_up_step(struct broker *b, struct catch_up *catch_up);
+/* Starts the catch-up of each subscription of the queue that is behind its topic. */
+void catch_ups_begin(struct broker *b, struct leader_queue *lq);
+/* Frees the catch-up state of all subscriptions of the queue. */
+void catch_ups_drop(struct broker *b, struct leader_queue *lq);
+/* Frees the catch-up state of the subscription, if it has any. */
+void catch_up_drop(struct broker *b, const struct subscription *sub);
 /* Appends a newly published message to each pending archive read whose range ends where
  * that message begins. A subscription can then catch up completely, although the
  * archive file does not contain the message yet. */
@@ -76,19 +86,22 @@ void backfills_on_publish(struct broker *b,
  * subscription to start at from_ms, and from_ms is not in the future. */
 bool
 topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t from_ms);
-/* Returns true if the subscription can accept one more message of any size. */
-bool subscription_has_capacity(const struct broker *b, const struct queue *q);
-/* Applies a SUBSCRIPTION_SET record, adds it to the open batch and schedules a catch-up
- * step. */
-void subscription_apply(struct broker *b,
-                        const struct queue *q,
-                        const struct subscription_fields *fields,
-                        bool is_sync);
-/* Makes a subscription that has fallen behind its topic skip to the topic's end, so
+/* Returns true if the subscription's queue, which must exist, can accept one more message of any
+ * size. */
+bool subscription_has_capacity(const struct broker *b, const struct subscription *sub);
+/* Applies a SUBSCRIPTION_SEEK record, adds it to the open batch and calls catch_up_update(). */
+void subscription_move(struct broker *b,
+                       const struct subscription *sub,
+                       const struct subscription_position *position,
+                       bool is_sync);
+/* Schedules a catch-up step if the subscription is behind its topic, is not paused and has a
+ * queue. Otherwise frees its catch-up state. */
+void catch_up_update(struct broker *b, const struct subscription *sub);
+/* Makes each subscription of q that has fallen behind its topic skip to the topic's end, so
  * that it receives new messages directly again. The skipped messages do not count as
- * missed. Does nothing if the subscription is paused or is not behind. */
-void subscription_skip_lag(struct broker *b, const struct queue *q);
-/* Updates counters and schedules a dispatch after a message has entered a subscription.
+ * missed. Paused subscriptions keep their positions. */
+void subscriptions_skip_lag(struct broker *b, const struct queue *q);
+/* Updates counters and schedules a dispatch after a message has entered a subscription's queue.
  * ctx is the broker. */
 void subscription_enqueued_cb(void *ctx, struct message *m);
 

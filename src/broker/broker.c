@@ -244,7 +244,7 @@ fire(struct broker *b, struct timer *timer)
         parked_retry(b);
         break;
     case TIMER_CATCH_UP:
-        backfill_catch_up(b, timer->owner);
+        catch_up_step(b, timer->owner);
         break;
     case TIMER_PAGE_IN:
         page_in_step(b, timer->owner);

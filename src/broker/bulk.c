@@ -382,8 +382,8 @@ bulk_execute(struct broker *b,
         return status;
     /* Most of a subscription's backlog is in the archive. Skip that part too, because
      * it would refill the subscription. */
-    if (lq->queue->subscription != NULL && !is_dry && begins_complete_purge(bulk))
-        subscription_skip_lag(b, lq->queue);
+    if (lq->queue->subscription_count > 0 && !is_dry && begins_complete_purge(bulk))
+        subscriptions_skip_lag(b, lq->queue);
     result.batch = batch_barrier(b);
     dispatch(b, lq);
     *ret_result = result;

@@ -4,7 +4,7 @@
 struct queue *
 dead_letters_queue(const struct state *s, const struct queue *q)
 {
-    return q->subscription != NULL ? queue_dead_target(s, q) : NULL;
+    return q->is_dedicated ? queue_dead_target(s, q) : NULL;
 }
 
 uint64_t

@@ -1,19 +1,19 @@
 /* Finds dead letters for admin commands. An ordinary queue stores its own dead letters.
- * The dead letters of a subscription are the messages of its NAME.dlq. Only messages
+ * The dead letters of a dedicated queue are the messages of its NAME.dlq. Only messages
  * that cannot move there, such as those with corrupt bodies, remain in the
- * subscription. */
+ * dedicated queue. */
 #ifndef HF_BROKER_DEAD_LETTERS_H
 #define HF_BROKER_DEAD_LETTERS_H
 
 #include "queue/state.h"
 
-/* Returns the subscription's NAME.dlq, or NULL if q is not a subscription. */
+/* Returns the dedicated queue's NAME.dlq, or NULL if q is not a dedicated queue. */
 struct queue *dead_letters_queue(const struct state *s, const struct queue *q);
 
 /* Returns the number of dead letters of q, including those in its NAME.dlq. */
 uint64_t dead_letters_count(const struct state *s, const struct queue *q);
 /* Returns the dead letter with this id if it is in memory, and otherwise NULL. If q is
- * a subscription, also searches its dead-letter queue, NAME.dlq. Use scan_find() to
+ * a dedicated queue, also searches its dead-letter queue, NAME.dlq. Use scan_find() to
  * include dead letters that are paged out to disk. */
 struct message *
 dead_letters_find(const struct state *s, const struct queue *q, const struct uuid *id);

@@ -218,8 +218,8 @@ expiry_delete_unused(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     uint64_t batch;
-    if (q->topic != NULL || q->subscription != NULL)
-        /* Topics and subscriptions are never deleted for being unused, even if they
+    if (q->topic != NULL || q->is_dedicated)
+        /* Topics and dedicated queues are never deleted for being unused, even if they
          * inherited the setting from holdfast.conf. */
         return false;
     if (q->counts.messages > 0 || q->session_order.count > 0 ||

@@ -1,81 +1,133 @@
-/* Publishes to topics. The PUBLISH record does not list the receiving subscriptions,
- * because every node derives them from the subscriptions' filters. Only the leader
- * knows which subscriptions are full. It marks those as behind in separate records
- * before the PUBLISH, so that they skip the message and later catch up from the
- * archive. */
+/* Publishes to topics. The PUBLISH record does not list the receiving subscriptions, because it
+ * goes into the archive unchanged. The leader logs its own decisions in separate records before
+ * the PUBLISH:
+ *
+ * - A SUBSCRIPTION_SEEK record marks a subscription whose queue is full as behind, so that it
+ *   skips the message and later catches up from the archive.
+ * - A MATCHES record lists the subscriptions whose filters match. Followers never evaluate a
+ *   filter, so nodes with different versions of the matcher still have the same state. */
 #include "broker/fanout.h"
 
 #include "broker/archive.h"
 #include "broker/audit.h"
 #include "broker/backfill.h"
 #include "broker/internal.h"
+#include "queue/message_source.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
 #include <assert.h>
 #include <string.h>
 
-static struct subscription *
-subscription_at(const struct list_node *node)
+/* Evaluates the filters of the topic's live subscriptions on a message, and stores the result in
+ * lq->matches. Returns false if that exceeded the work limit. */
+static bool
+match_filters(struct leader_queue *lq,
+              const struct blob *body,
+              const struct message_fields *requested,
+              const struct labels *labels)
 {
-    return CONTAINER_OF(node, struct subscription, in_topic);
+    const struct topic *t = lq->queue->topic;
+    struct message_fields fields = *requested;
+    struct filter_view view;
+    fields.body_size = body->size - fields.key_size - fields.attributes_size;
+    filter_view_init(&view, message_source_of(body->data, &fields, labels));
+    memset(lq->matches, 0, sizeof lq->matches);
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        struct subscription *sub = t->subscriptions[i];
+        if (sub->fields.options.language == FILTER_NONE ||
+            sub->fields.position.is_behind)
+            continue;
+        if (predicate_matches(
+                sub->is_compiled ? sub->predicate : subscription_predicate(sub), &view))
+            lq->matches[sub->fields.slot / 8] |= (uint8_t)(1u << sub->fields.slot % 8);
+    }
+    bool is_complete = !view.is_exhausted;
+    filter_view_fini(&view);
+    lq->matched_body = body;
+    return is_complete;
 }
 
-/* If the topic has an archive, a full subscription catches up later. Without an archive
- * it would lose the message, so the publish is rejected. */
+/* If the topic has an archive, a subscription with a full queue catches up later. Without an
+ * archive it would lose the message, so the publish is rejected.
+ *
+ * fanout_publish() normally follows immediately, and reuses the result of the filters. */
 unsigned
 fanout_check(const struct broker *b,
              const struct leader_queue *lq,
              const struct publish_fields *publish)
 {
+    const struct topic *t = lq->queue->topic;
     struct labels labels = publish_labels(publish);
     if (publish->has_bad_labels)
         return FAILURE_LABELS;
     if (b->is_full)
         return FAILURE_NO_DISK_SPACE;
+    if (!match_filters(leader_queue_of(lq->queue), publish->body, &publish->fields,
+                       &labels))
+        return FAILURE_FILTER_WORK;
     if (lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
         return 0;
-    LIST_FOREACH (node, &lq->queue->topic->subscriptions) {
-        const struct subscription *sub = subscription_at(node);
-        if (subscription_matches(sub, &labels) &&
-            !subscription_has_capacity(b, sub->queue))
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        if (subscription_is_selected(sub, lq->matches) && sub->queue != NULL &&
+            !subscription_has_capacity(b, sub))
             return FAILURE_QUEUE_FULL;
     }
     return 0;
 }
 
-/* A subscription falls behind at most once per request, with one SUBSCRIPTION_SET record. */
+/* A subscription falls behind at most once per request, with one SUBSCRIPTION_SEEK record. */
 uint64_t
-fanout_max_bytes(const struct queue *topic)
+fanout_max_bytes(const struct queue *topic, unsigned count)
 {
-    return (uint64_t)topic->topic->subscription_count *
-           (BATCH_RECORD_FIXED_BYTES + LIMIT_KINDS_BYTES + LIMIT_PATH_BYTES);
+    uint64_t subscriptions = topic->topic->subscription_count;
+    if (subscriptions == 0)
+        return 0;
+    return subscriptions * (BATCH_RECORD_FIXED_BYTES + LIMIT_QUEUE_NAME_BYTES) +
+           (uint64_t)count * (BATCH_RECORD_FIXED_BYTES + MATCHES_BYTES);
 }
 
-/* Finds the subscriptions whose filter matches `labels`, and marks the full ones as
- * behind, so that they catch up from the archive later. Returns the message's position
- * in the delivery order, which is after all earlier messages of the subscriptions that
- * receive it now. */
+/* Marks the subscriptions that would receive the message but have a full queue as behind, so
+ * that they catch up from the archive later. Returns the message's position in the delivery
+ * order, which is after all earlier messages of the queues that receive it now. */
 static uint64_t
-leave_full_ones_behind(struct broker *b,
-                       const struct topic *t,
-                       const struct labels *labels)
+leave_full_ones_behind(struct broker *b, const struct leader_queue *lq)
 {
+    const struct topic *t = lq->queue->topic;
     uint64_t order = 1;
-    LIST_FOREACH (node, &t->subscriptions) {
-        const struct subscription *sub = subscription_at(node);
-        if (!subscription_matches(sub, labels))
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        if (!subscription_is_selected(sub, lq->matches))
             continue;
-        if (subscription_has_capacity(b, sub->queue)) {
-            order = sub->queue->next_order > order ? sub->queue->next_order : order;
+        if (sub->queue == NULL || subscription_has_capacity(b, sub)) {
+            const struct queue *q = subscription_destination(b->state, sub);
+            order = q != NULL && q->next_order > order ? q->next_order : order;
             continue;
         }
-        struct subscription_fields fields = sub->fields;
-        fields.is_behind = true;
-        fields.cursor = t->end;
-        subscription_apply(b, sub->queue, &fields, false);
+        struct subscription_position position = sub->fields.position;
+        position.is_behind = true;
+        position.cursor = t->end;
+        subscription_move(b, sub, &position, false);
     }
     return order;
+}
+
+/* Applies and adds a MATCHES record if any filter matches. */
+static void
+add_matches(struct broker *b, struct leader_queue *lq)
+{
+    size_t size = sizeof lq->matches;
+    while (size > 0 && lq->matches[size - 1] == 0)
+        size--;
+    if (size == 0)
+        return;
+    struct record record;
+    record.type = RECORD_MATCHES;
+    record.queue = lq->queue->number;
+    record.matches = slice_of(lq->matches, size);
+    topic_set_matches(lq->queue->topic, record.matches);
+    batch_add(b, lq, &record);
 }
 
 static struct slice
@@ -95,6 +147,7 @@ void
 fanout_publish(struct broker *b,
                struct leader_queue *lq,
                const struct publish_fields *requested,
+               const struct blob *body,
                const struct record_publish *publish,
                const struct labels *labels)
 {
@@ -113,12 +166,16 @@ fanout_publish(struct broker *b,
      * ahead. */
     if (p->fields.received_ms < t->last_ms)
         p->fields.received_ms = t->last_ms;
-    p->order = leave_full_ones_behind(b, t, labels);
+    if (lq->matched_body != body)
+        (void)match_filters(lq, body, &p->fields, labels);
+    lq->matched_body = NULL;
+    p->order = leave_full_ones_behind(b, lq);
     p->envelope = write_envelope(envelope, t->end.sequence, labels);
     p->fields.envelope_size = (uint16_t)p->envelope.size;
     p->location = topic_next_location(q, p->fields.received_ms);
 
     batch_begin(b, p->fields.durability == 2);
+    add_matches(b, lq);
     p->encoded = batch_add(b, lq, &record);
     reply_log_add_body_ref(b, requested, p->encoded, p->fields.body_size);
     topic_publish(b->state, q, p, subscription_enqueued_cb, b);

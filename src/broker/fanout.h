@@ -8,23 +8,24 @@ struct broker;
 struct leader_queue;
 struct queue;
 
-/* Returns an upper bound in bytes on the SUBSCRIPTION_SET records that one publish
- * request to this topic can add to the log. These records mark full subscriptions as
- * behind. The bound does not depend on the number of messages. */
-uint64_t fanout_max_bytes(const struct queue *topic);
+/* Returns an upper bound in bytes on the records about subscriptions that one request with
+ * `count` messages to this topic can add to the log. These records mark subscriptions as behind
+ * and list the filters that match. */
+uint64_t fanout_max_bytes(const struct queue *topic, unsigned count);
 /* Performs the topic-specific checks of publish_check(). Returns 0, FAILURE_LABELS,
- * FAILURE_NO_DISK_SPACE, or FAILURE_QUEUE_FULL if the topic has no archive and a
- * matching subscription is full. */
+ * FAILURE_NO_DISK_SPACE, FAILURE_FILTER_WORK, or FAILURE_QUEUE_FULL if the topic has no archive and
+ * the queue of a matching subscription is full. */
 unsigned fanout_check(const struct broker *b,
                       const struct leader_queue *lq,
                       const struct publish_fields *publish);
 /* Publishes a message to a topic, and assigns its delivery order, envelope
- * (queue/envelope.h) and archive location. Full subscriptions are first marked as
+ * (queue/envelope.h) and archive location. `body` is the blob that `publish` borrows from. Subscriptions with full queues are first marked as
  * behind, so that they catch up from the archive later. The caller must call
  * dispatch_dirty() to deliver the copies. */
 void fanout_publish(struct broker *b,
                     struct leader_queue *lq,
                     const struct publish_fields *asked,
+                    const struct blob *body,
                     const struct record_publish *publish,
                     const struct labels *labels);
 /* Drops the oldest count segments of a topic with one record, and returns their total size.

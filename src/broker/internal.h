@@ -121,7 +121,12 @@ struct leader_queue {
     struct timer timers[LEADER_QUEUE_TIMERS];
     /* The runner of each kind of task, or NULL if no task of that kind is running. */
     struct task_runner *task_runners[TASK_KINDS];
-    struct backfill backfill; /* The catch-up state of a subscription. */
+    /* The state of the queue's subscriptions that are catching up (broker/backfill.h). */
+    struct list catch_ups;
+    /* For a topic, the subscriptions whose filters match the message with the body
+     * matched_body. The pointer is only compared, and is NULL if there is no such result. */
+    const struct blob *matched_body;
+    uint8_t matches[MATCHES_BYTES];
     /* For a subscription, a cached pointer to its dead-letter queue NAME.dlq, or NULL.
      * The pointer is valid while dlq_version equals state.queue_cache_version. */
     const struct queue *dlq;

@@ -91,9 +91,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     expiry_schedule(b, lq);
     producers_begin(b, lq);
     task_runners_begin(b, lq);
-    lq->backfill = (struct backfill){.lq = lq, .timer = &lq->timers[TIMER_CATCH_UP]};
-    if (q->subscription != NULL)
-        timer_set(b, lq->backfill.timer, 0);
+    catch_ups_begin(b, lq);
     stats_begin(b, lq);
     return lq;
 }
@@ -108,7 +106,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     purge_drop(lq);
     backlog_expiry_end(b, lq);
     task_runners_drop(b, lq);
-    backfill_fini(b, &lq->backfill);
+    catch_ups_drop(b, lq);
     pager_queue_fini(b, lq);
     delays_end(b, lq);
     failures_clear(lq);

@@ -20,6 +20,7 @@
 #include "broker/outbox.h"
 #include "broker/session.h"
 #include "broker/task.h"
+#include "broker/topics.h"
 #include "queue/format_version.h"
 #include "queue/record_check.h"
 #include "queue/subscription.h"
@@ -55,6 +56,12 @@ check_name(struct slice stored)
         name.size > (name_is_topic(stored) ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES))
         return ST_INVALID;
     return ST_OK;
+}
+
+bool
+operate_is_queue_name(struct slice name)
+{
+    return !name_is_topic(name) && check_name(name) == ST_OK;
 }
 
 uint64_t
@@ -213,9 +220,10 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
     enum status st = leader_queue_find(b, name, &q);
     if (st != ST_OK)
         return st;
-    if (subscription_of_dlq(b->state, q) != NULL ||
-        (q->topic != NULL && q->topic->subscription_count > 0))
+    if (queue_of_dlq(b->state, q) != NULL)
         return ST_CONFLICT;
+    if (q->topic != NULL)
+        topic_stop_backfills(b, q);
     struct queue *dlq = dead_letters_queue(b->state, q);
     batch_pin(b);
     task_runners_cancel(
@@ -250,7 +258,7 @@ set_login(struct broker *b,
     record.login = *set;
     if (!record_decodes(&record))
         return ST_CORRUPT;
-    /* The administrator's password of a subscription also applies to NAME.dlq. */
+    /* The administrator's password of a dedicated queue also applies to NAME.dlq. */
     const struct queue *queues[] = {
         q, set->role == ROLE_ADMIN ? dead_letters_queue(b->state, q) : NULL, NULL};
     batch_pin(b);
@@ -286,7 +294,7 @@ broker_revoke_login(struct broker *b,
     return set_login(b, name, set, ret_batch, ret_closed);
 }
 
-/* A subscription's dlq-retention-secs is the retention of its NAME.dlq. */
+/* A dedicated queue's dlq-retention-secs is the retention of its NAME.dlq. */
 static void
 copy_retention_to_dlq(struct broker *b, const struct queue *q)
 {
@@ -326,7 +334,7 @@ broker_set_settings(struct broker *b,
             set->items[i].value != q->settings[SETTING_KEY_MODE])
             return ST_EXISTS;
         if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE &&
-            (q->subscription != NULL || subscription_of_dlq(b->state, q) != NULL) &&
+            (q->is_dedicated || queue_of_dlq(b->state, q) != NULL) &&
             set->items[i].value != q->settings[SETTING_DEAD_LETTER_QUEUE])
             return ST_CONFLICT;
     }

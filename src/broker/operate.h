@@ -126,4 +126,7 @@ bool broker_session_is_live(const struct session *x);
  * distribute or copy mode. Returns 0 on a follower. */
 uint64_t broker_logged_in(const struct queue *q, enum login_role role);
 
+/* Returns true if a queue, but not a topic, may have this name. */
+bool operate_is_queue_name(struct slice name);
+
 #endif

@@ -35,7 +35,7 @@ pageable_bytes(const struct leader_queue *lq)
     uint64_t resident = queue_resident_bytes(q);
     uint64_t count = excess_u64(q->waiting.count + q->dead.count,
                                 q->counts.messages - q->counts.durable);
-    if (count == 0 || q->subscription != NULL)
+    if (count == 0 || q->is_dedicated)
         return 0;
     uint64_t average = resident / (q->counts.messages - q->counts.paged);
     return min_u64(count * average, excess_u64(resident, lq->pager.floor_bytes));
@@ -91,13 +91,13 @@ scan_queues(struct broker *b)
     p->scan_at_ms = b->clock.mono_ms + b->state->queue_count / 32;
 }
 
-/* Returns the memory that pageable messages may use now. Subscriptions can take up to half
+/* Returns the memory that pageable messages may use now. Dedicated queues can take up to half
  * of the budget (broker/subscription_budget.h). */
 static uint64_t
 current_budget_bytes(const struct broker *b)
 {
     uint64_t bytes = b->pager.limits.budget_bytes;
-    bytes -= min_u64(b->state->subscription_bytes, bytes / 2);
+    bytes -= min_u64(b->state->dedicated_bytes, bytes / 2);
     return b->has_memory_pressure ? bytes / 4 : bytes;
 }
 

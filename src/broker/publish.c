@@ -88,7 +88,7 @@ publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes)
 {
     total_bytes += (uint64_t)count * MESSAGE_OVERHEAD_BYTES;
     if (q->topic != NULL)
-        total_bytes += fanout_max_bytes(q);
+        total_bytes += fanout_max_bytes(q, count);
     return total_bytes <= BATCH_GROUP_MAX_BYTES;
 }
 
@@ -236,7 +236,7 @@ publish_message(struct broker *b,
     q->totals.received++;
     q->totals.received_bytes += body_size;
     if (q->topic != NULL) {
-        fanout_publish(b, lq, publish, &record, &labels);
+        fanout_publish(b, lq, publish, body, &record, &labels);
         blob_put(body);
         *ret_required_batch = batch_open_number(b);
         return record.id;

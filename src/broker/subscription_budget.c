@@ -1,5 +1,6 @@
 /* Computes a subscription's share of the budget from the memory that is still free, so that it
- * needs no state and does not depend on the number of subscriptions (decision 102).
+ * needs no state and does not depend on the number of subscriptions (decision 102). In this file,
+ * "subscription" stands for the dedicated queue of a subscription.
  *
  * A subscription may grow while it is smaller than the free part of the budget. One stalled
  * subscription thus takes half of the budget, and n of them that grow together leave
@@ -50,13 +51,14 @@ is_starved(const struct broker *b, const struct queue *q)
 
 uint64_t
 subscription_budget_left(const struct broker *b,
-                         const struct queue *q,
+                         const struct subscription *sub,
                          unsigned quarters)
 {
+    const struct queue *q = sub->queue;
     uint64_t budget = b->subscription_budget_bytes;
-    if (budget == 0 || q->subscription->topic->settings[SETTING_ARCHIVE_MAX_BYTES] == 0)
+    if (budget == 0 || sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] == 0)
         return UINT64_MAX;
-    uint64_t used = b->state->subscription_bytes;
+    uint64_t used = b->state->dedicated_bytes;
     uint64_t own = q->counts.memory_bytes;
     uint64_t share = excess_u64(budget, used);
     /* This is the usual case for each publish, so it must be fast. */

@@ -97,8 +97,10 @@ task_runner_new(struct broker *b,
     task_runner->kind = task->kind;
     admin_job_begin(b, &task_runner->job,
                     admin_job_task_tenant(b, lq->queue, task->credential));
-    task_runner->backfill = (struct backfill){
-        .lq = lq, .timer = &task_runner->timer, .progress_ms = b->clock.time_ms};
+    task_runner->backfill = (struct backfill){.lq = lq,
+                                              .topic = task->topic,
+                                              .timer = &task_runner->timer,
+                                              .progress_ms = b->clock.time_ms};
     task_runner->progress_ms = b->clock.time_ms;
     timer_set(b, &task_runner->timer,
               b->clock.time_ms + share_ms(task, step_messages(task)));
@@ -187,18 +189,37 @@ task_runners_cancel(struct broker *b, struct leader_queue *lq)
             end(b, lq->task_runners[kind], TASK_CANCELLED, 0);
 }
 
+void
+task_runners_cancel_replays(struct broker *b, const struct subscription *sub)
+{
+    for (enum task_kind kind = 0; sub->queue != NULL && kind < TASK_KINDS; kind++) {
+        const struct queue_task *task = task_running(sub->queue, kind);
+        if (task != NULL && task->topic == sub->topic->number)
+            end(b, leader_queue_of(sub->queue)->task_runners[kind], TASK_CANCELLED, 0);
+    }
+}
+
 /* --- Steps --- */
+
+/* Returns true if q is a dedicated queue that has used its share of the memory budget. */
+static bool
+is_over_budget(const struct broker *b, const struct queue *q)
+{
+    const struct subscription *sub =
+        q->is_dedicated ? subscription_first_of(b->state, slice_from_text(q->name))
+                        : NULL;
+    return sub != NULL && subscription_budget_left(b, sub, 4) == 0;
+}
 
 static unsigned
 check_capacity(const struct broker *b, const struct message *m, const struct queue *to)
 {
     if (b->is_full)
         return FAILURE_NO_DISK_SPACE;
-    bool is_full =
-        to->counts.messages >= to->settings[SETTING_MAX_MESSAGES] ||
-        queue_memory_bytes(to) + message_cost_bytes(m) >
-            to->settings[SETTING_MAX_MESSAGES_MEMORY] ||
-        (to->subscription != NULL && subscription_budget_left(b, to, 4) == 0);
+    bool is_full = to->counts.messages >= to->settings[SETTING_MAX_MESSAGES] ||
+                   queue_memory_bytes(to) + message_cost_bytes(m) >
+                       to->settings[SETTING_MAX_MESSAGES_MEMORY] ||
+                   is_over_budget(b, to);
     return is_full && to != m->queue ? FAILURE_TARGET_FULL : 0;
 }
 
@@ -472,47 +493,66 @@ move_some(struct broker *b, struct task_runner *task_runner, const struct messag
         continue;
 }
 
-/* Counts a new task towards the subscription's daily limit of replays or redrives, in
- * *fields. Returns 0, or an error code if the task may not start. A task that moves
- * messages out of the subscription's NAME.dlq counts as a redrive, so the caller passes
- * TASK_REDRIVE for it. */
+/* Counts a new task towards the daily limit of replays or redrives of q, in *counts. Returns 0,
+ * or an error code if the task may not start. A task that moves messages out of a dedicated
+ * queue's NAME.dlq counts as a redrive of the dedicated queue, so the caller passes that queue
+ * and TASK_REDRIVE for it. */
 static unsigned
 admit(const struct broker *b,
-      const struct queue *sub,
+      const struct queue *q,
       enum task_kind kind,
-      struct subscription_fields *fields)
+      struct daily_tasks *counts)
 {
     uint32_t day = (uint32_t)(b->clock.time_ms / DAY_MS);
-    if (fields->is_paused)
+    if (queue_is_suspended(b->state, q))
         return FAILURE_PAUSED;
     if (kind == TASK_DRY_REPLAY || kind == TASK_MOVE)
         return 0;
     if (kind == TASK_REDRIVE &&
-        (task_running(sub, TASK_REDRIVE) != NULL ||
-         task_running(task_source(b->state, sub, kind), TASK_MOVE) != NULL))
+        (task_running(q, TASK_REDRIVE) != NULL ||
+         task_running(task_source(b->state, q, kind), TASK_MOVE) != NULL))
         return FAILURE_TASK_RUNNING;
-    if (fields->day < day) {
-        fields->day = day;
-        fields->replays = fields->redrives = 0;
-    }
-    uint32_t *count = kind == TASK_REPLAY ? &fields->replays : &fields->redrives;
-    uint64_t max = sub->settings[kind == TASK_REPLAY ? SETTING_MAX_REPLAYS_PER_DAY
-                                                     : SETTING_MAX_REDRIVES_PER_DAY];
+    if (counts->day < day)
+        *counts = (struct daily_tasks){.day = day};
+    uint32_t *count = kind == TASK_REPLAY ? &counts->replays : &counts->redrives;
+    uint64_t max = q->settings[kind == TASK_REPLAY ? SETTING_MAX_REPLAYS_PER_DAY
+                                                   : SETTING_MAX_REDRIVES_PER_DAY];
     return ++*count > max && max != 0 ? FAILURE_DAY_LIMIT : 0;
 }
 
-/* Fills in the range, cursor and total of a replay. Returns 0 or an error code. */
+/* Applies and adds a DAILY_TASKS record if the counts of q have changed. */
+static void
+store_daily(struct broker *b, const struct queue *q, const struct daily_tasks *counts)
+{
+    if (memcmp(counts, &q->daily_tasks, sizeof *counts) == 0)
+        return;
+    struct record record;
+    record.type = RECORD_DAILY_TASKS;
+    record.queue = q->number;
+    record.daily_tasks = *counts;
+    batch_begin(b, true);
+    task_set_daily(b->state, leader_queue_of(q)->queue, counts);
+    batch_add(b, leader_queue_of(q), &record);
+}
+
+/* Fills in the topic, range, cursor and total of a replay. Returns 0 or an error code. */
 static unsigned
 plan_replay(const struct broker *b,
             const struct queue *q,
             const struct task_spec *spec,
             struct queue_task *task)
 {
-    if (q->subscription == NULL)
+    const struct subscription *sub =
+        spec->topic != NULL ? subscription_find(spec->topic, slice_from_text(q->name))
+                            : queue_only_subscription(b->state, q);
+    if (sub == NULL)
         return FAILURE_NO_SUBSCRIPTION;
-    if (!topic_reaches_back(b, q->subscription->topic, spec->from_ms))
+    if (!topic_reaches_back(b, sub->topic, spec->from_ms))
         return FAILURE_RANGE;
-    const struct topic *t = q->subscription->topic->topic;
+    if (sub->fields.position.is_paused)
+        return FAILURE_PAUSED;
+    const struct topic *t = sub->topic->topic;
+    task->topic = sub->topic->number;
     uint64_t now_ms = b->clock.time_ms > t->last_ms ? b->clock.time_ms : t->last_ms;
     if (spec->before_ms == 0 || spec->before_ms > now_ms)
         task->before_ms = now_ms + 1;
@@ -586,7 +626,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         .reasons = spec->reasons,
         .max = spec->max,
     };
-    /* A client can start a task on NAME.dlq with the password of the subscription NAME.
+    /* A client can start a task on NAME.dlq with the password of the dedicated queue NAME.
      * The two queues count password revocations separately, so use the generation of
      * the task's own queue. */
     if (task.credential.key == KEY_NONE && task.credential.generation != 0)
@@ -603,12 +643,13 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     code = admin_job_admit(b, admin_job_task_tenant(b, q, spec->credential));
     if (code != 0)
         return code;
-    struct subscription_fields fields;
-    const struct queue *sub =
-        q->subscription != NULL ? q : subscription_of_dlq(b->state, q);
-    if (sub != NULL) {
-        fields = sub->subscription->fields;
-        code = admit(b, sub, sub == q ? task.kind : TASK_REDRIVE, &fields);
+    /* The daily limits apply to all replays, and to the redrives of dedicated queues. */
+    const struct queue *limited =
+        q->is_dedicated || task_is_replay(task.kind) ? q : queue_of_dlq(b->state, q);
+    struct daily_tasks counts;
+    if (limited != NULL) {
+        counts = limited->daily_tasks;
+        code = admit(b, limited, limited == q ? task.kind : TASK_REDRIVE, &counts);
         if (code != 0)
             return code;
     }
@@ -618,8 +659,8 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         return FAILURE_INTERNAL;
     task.id = clock_session_id(&b->clock);
     batch_pin(b);
-    if (sub != NULL)
-        subscription_apply(b, sub, &fields, true);
+    if (limited != NULL)
+        store_daily(b, limited, &counts);
     decide(b, leader_queue_of(q), &task);
     audit_task(b, q, &task, spec->text != NULL);
     task_runner_new(b, leader_queue_of(q), &task);

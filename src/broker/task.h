@@ -13,6 +13,7 @@
 
 struct broker;
 struct leader_queue;
+struct subscription;
 struct task_runner;
 
 /* The parameters of a task. If only kind is set, the task processes every message with
@@ -24,6 +25,8 @@ struct task_spec {
     /* For TASK_MOVE, the name of the target queue. If it is empty, each message returns
      * to the queue that it came from. */
     struct slice target;
+    /* For a replay, the topic. It may be NULL if the queue has exactly one subscription. */
+    const struct queue *topic;
     struct slice key; /* A message key filter of at most LIMIT_KEY_BYTES. */
     /* For TASK_REDRIVE, a bit mask of enum dead_reason. 0 matches any reason. */
     uint8_t reasons;
@@ -47,8 +50,8 @@ struct task_spec {
 /* Starts a task, which becomes the queue's newest task. The errors are:
  * - FAILURE_NO_TARGET, FAILURE_TASK_RUNNING or FAILURE_NO_DISK_SPACE.
  * - FAILURE_QUOTA_ADMIN_JOBS if the tenant of the task's credential has too many jobs.
- * - FAILURE_PAUSED or FAILURE_DAY_LIMIT for a subscription or its NAME.dlq.
- * - FAILURE_NO_SUBSCRIPTION for a replay on an ordinary queue.
+ * - FAILURE_PAUSED or FAILURE_DAY_LIMIT for a replay, a dedicated queue or its NAME.dlq.
+ * - FAILURE_NO_SUBSCRIPTION for a replay if the queue has no such subscription.
  * - FAILURE_RANGE for a replay whose range is empty or starts before the topic's
  *   since_ms. A start before the topic's creation is allowed while the archive is
  *   complete. */
@@ -80,6 +83,9 @@ void task_runners_begin(struct broker *b, struct leader_queue *lq);
 
 /* Cancels all running tasks of the queue. */
 void task_runners_cancel(struct broker *b, struct leader_queue *lq);
+
+/* Cancels the running replays of a subscription. */
+void task_runners_cancel_replays(struct broker *b, const struct subscription *sub);
 
 /* Frees the queue's runners without ending their tasks. */
 void task_runners_drop(struct broker *b, struct leader_queue *lq);

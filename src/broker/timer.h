@@ -17,7 +17,6 @@ enum timer_kind {
     TIMER_EXPIRY,         /* Queue: the next expiry step is due. */
     TIMER_PRODUCERS,      /* Queue: the next expiry step for producers is due. */
     TIMER_BACKLOG_EXPIRY, /* Queue: the search for expired segment data goes on. */
-    TIMER_CATCH_UP,       /* Queue: the next catch-up step of a subscription is due. */
     TIMER_NOTIFICATION,   /* Queue: a notification is due. */
     TIMER_PAGE_IN,        /* Queue: the next page-in step is due. */
     TIMER_COMPACT,        /* Queue: the next compaction step is due. */
@@ -29,6 +28,7 @@ enum timer_kind {
     TIMER_SCAN,           /* Scan window: data has arrived, or a check is due. */
     TIMER_PARKED,         /* Broker: the parked requests are handled again. */
     TIMER_TASK,           /* Task runner: the next step is due. */
+    TIMER_CATCH_UP,       /* Subscription: the next catch-up step is due. */
     TIMER_RECOVERY,       /* Segment recovery: the next step is due. */
 };
 /* The timer kinds below this value belong to a queue and index leader_queue.timers. */

@@ -1,17 +1,23 @@
-/* Creates topics and subscriptions, which are queues with one additional record. All
- * records of a creation are in one entry, so the creation is atomic on every node. */
+/* Creates topics, and creates, changes and deletes subscriptions. A topic or a dedicated queue is
+ * a queue with one additional record. All records of an operation are in one entry, so the
+ * operation is atomic on every node. */
 #include "broker/topics.h"
 
+#include "base/minmax.h"
 #include "broker/audit.h"
 #include "broker/internal.h"
 #include "broker/operate.h"
+#include "broker/quota.h"
+#include "broker/storage_quota.h"
 #include "broker/task.h"
 #include "queue/record_check.h"
 
 #include <assert.h>
 #include <string.h>
 
-#define SUFFIX_BYTES (sizeof SUBSCRIPTION_DLQ_SUFFIX - 1)
+#define SUFFIX_BYTES            (sizeof SUBSCRIPTION_DLQ_SUFFIX - 1)
+/* Subscriptions may use this much memory even on a node with little memory for messages. */
+#define SUBSCRIPTIONS_MIN_BYTES (8u << 20)
 
 /* Checks that count more queues are allowed and that spec is valid. Returns 0 or an
  * error code. */
@@ -28,13 +34,6 @@ check(const struct broker *b, const struct queue_spec *spec, uint32_t count)
     if (status == ST_CORRUPT)
         return FAILURE_INTERNAL;
     return status == ST_EXISTS ? FAILURE_NAME_TAKEN : FAILURE_NAME;
-}
-
-static bool
-subscription_decodes(uint32_t queue, const struct subscription_fields *fields)
-{
-    return record_decodes(&(struct record){
-        .type = RECORD_SUBSCRIPTION_SET, .queue = queue, .subscription = *fields});
 }
 
 unsigned
@@ -56,6 +55,253 @@ broker_create_topic(struct broker *b, const struct queue_spec *spec)
     return 0;
 }
 
+/* --- Subscriptions --- */
+
+static unsigned
+check_options(const struct subscription_options *options)
+{
+    if (options->form >= FORM_COUNT ||
+        options->notes.size > LIMIT_SUBSCRIPTION_NOTES_BYTES)
+        return FAILURE_ARGUMENT;
+    if (options->language >= FILTER_LANGUAGE_COUNT)
+        return FAILURE_TOPIC_FILTER;
+    return options->fallback.size == 0 || operate_is_queue_name(options->fallback)
+               ? 0
+               : FAILURE_NAME;
+}
+
+/* Checks that the current actor may store growth_bytes more for subscriptions. Returns 0 or an
+ * error code. */
+static unsigned
+admit_bytes(const struct broker *b, uint64_t growth_bytes)
+{
+    struct tenant *t = operate_creator(b);
+    uint64_t used_bytes = b->state->subscriptions_bytes;
+    /* Subscriptions cannot be paged out, so they must leave most memory to messages. */
+    uint64_t max_bytes = min_u64(LIMIT_SUBSCRIPTIONS_BYTES,
+                                 max_u64(b->messages_max / 4, SUBSCRIPTIONS_MIN_BYTES));
+    if (growth_bytes == 0)
+        return 0;
+    if (b->is_full)
+        return FAILURE_NO_DISK_SPACE;
+    if (used_bytes + growth_bytes > max_bytes)
+        return FAILURE_SUBSCRIPTIONS;
+    if (t == NULL)
+        return 0;
+    if (!storage_quota_has_share(b, t, ACCOUNT_SUBSCRIPTIONS, growth_bytes, used_bytes,
+                                 max_bytes))
+        return quota_reject(t, QUOTA_STORED_BYTES, 1);
+    return storage_quota_check(b, t, growth_bytes, false);
+}
+
+/* Stores the options in the SUBSCRIPTION_SET record, and charges their memory to the current actor.
+ * The other fields of the record must be set. Returns 0 or an error code. */
+static unsigned
+set_options(const struct broker *b,
+            const struct subscription_options *options,
+            struct record *record)
+{
+    struct subscription_fields *fields = &record->subscription;
+    const struct tenant *creator = operate_creator(b);
+    unsigned code = check_options(options);
+    if (code != 0)
+        return code;
+    struct predicate *predicate =
+        predicate_compile(options->language, options->filter, NULL);
+    if (predicate == NULL)
+        return FAILURE_TOPIC_FILTER;
+    uint64_t cost_bytes =
+        SUBSCRIPTION_COST_BYTES + options->filter.size + options->notes.size +
+        (options->language == FILTER_NONE ? 0 : predicate_size_bytes(predicate));
+    predicate_put(predicate);
+    uint64_t account = creator != NULL ? creator->account : fields->account;
+    code = admit_bytes(
+        b, excess_u64(cost_bytes, account == fields->account ? fields->cost_bytes : 0));
+    if (code != 0)
+        return code;
+    fields->options = *options;
+    fields->account = account;
+    fields->cost_bytes = (uint32_t)cost_bytes;
+    return record_decodes(record) ? 0 : FAILURE_INTERNAL;
+}
+
+/* Returns the lowest slot that none of the topic's subscriptions uses. There must be one. */
+static uint16_t
+free_slot(const struct topic *t)
+{
+    bool is_used[LIMIT_SUBSCRIPTIONS] = {false};
+    uint16_t slot = 0;
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        is_used[t->subscriptions[i]->fields.slot] = true;
+    while (is_used[slot])
+        slot++;
+    return slot;
+}
+
+static struct uuid
+new_id(struct broker *b, uint16_t slot)
+{
+    struct uuid mask = clock_session_id(&b->clock);
+    mask.b[UUID_SIZE - 2] = (uint8_t)((slot + 1) >> 8);
+    mask.b[UUID_SIZE - 1] = (uint8_t)(slot + 1);
+    return subscription_id_from_mask(mask);
+}
+
+/* Builds the SUBSCRIPTION_SET record of a new subscription without an owner. Returns 0 or an error
+ * code. */
+static unsigned
+plan_subscription(struct broker *b,
+                  const struct queue *topic,
+                  struct slice queue,
+                  const struct subscription_options *options,
+                  uint64_t from_ms,
+                  struct record *ret_record)
+{
+    assert(b->is_leading);
+    if (topic == NULL || topic->topic == NULL)
+        return FAILURE_NO_TOPIC;
+    if (subscription_find(topic, queue) != NULL)
+        return FAILURE_BOUND;
+    if (topic->topic->subscription_count >= LIMIT_SUBSCRIPTIONS)
+        return FAILURE_SUBSCRIPTIONS;
+    if (from_ms != 0 && !topic_reaches_back(b, topic, from_ms))
+        return FAILURE_RANGE;
+    uint16_t slot = free_slot(topic->topic);
+    ret_record->type = RECORD_SUBSCRIPTION_SET;
+    ret_record->queue = topic->number;
+    ret_record->subscription = (struct subscription_fields){
+        .queue = queue,
+        .id = new_id(b, slot),
+        .slot = slot,
+        .position = {.is_behind = from_ms != 0,
+                     .cursor = topic_seek(topic->topic, from_ms),
+                     .from_ms = min_u64(from_ms, b->clock.time_ms)},
+    };
+    return set_options(b, options, ret_record);
+}
+
+/* Adds and applies a SUBSCRIPTION_SET record, and returns the resulting subscription. The record
+ * is encoded first, because it may borrow from the subscription that it replaces. */
+static const struct subscription *
+store(struct broker *b, const struct record *record)
+{
+    batch_begin(b, true);
+    batch_add(b, NULL, record);
+    const struct subscription *sub = subscription_set(
+        b->state, state_queue(b->state, record->queue), &record->subscription);
+    catch_up_update(b, sub);
+    return sub;
+}
+
+unsigned
+broker_bind(struct broker *b,
+            const struct queue *topic,
+            struct slice queue,
+            const struct subscription_options *options,
+            uint64_t from_ms)
+{
+    struct record record;
+    struct tenant *creator = operate_creator(b);
+    const struct queue *q = state_queue_by_name(b->state, queue);
+    if (!operate_is_queue_name(queue))
+        return FAILURE_NAME;
+    unsigned code = plan_subscription(b, topic, queue, options, from_ms, &record);
+    if (code != 0)
+        return code;
+    if (q == NULL && !options->outlives_queue)
+        return FAILURE_NO_QUEUE;
+    /* An automatic quota is a share of the free queues, of which a subscription uses none. The
+     * share of the subscriptions' memory takes its place. */
+    if (creator != NULL && quota_get(&creator->quotas, QUOTA_QUEUES) != QUOTA_AUTO)
+        code = operate_admit_queues(b, 1);
+    if (code != 0)
+        return code;
+    record.subscription.owner = slice_from_text(creator == NULL ? "" : creator->id);
+    batch_pin(b);
+    audit_subscribe(b, store(b, &record), false);
+    batch_unpin(b);
+    return 0;
+}
+
+unsigned
+broker_set_subscription(struct broker *b,
+                        const struct subscription *sub,
+                        const struct subscription_options *options)
+{
+    struct record record;
+    assert(b->is_leading);
+    if (sub->queue == NULL && !options->outlives_queue)
+        return FAILURE_NO_QUEUE;
+    record.type = RECORD_SUBSCRIPTION_SET;
+    record.queue = sub->topic->number;
+    record.subscription = sub->fields;
+    unsigned code = set_options(b, options, &record);
+    if (code != 0)
+        return code;
+    batch_pin(b);
+    audit_subscription(b, store(b, &record), EVENT_FILTER);
+    batch_unpin(b);
+    return 0;
+}
+
+void
+broker_unbind(struct broker *b, const struct subscription *sub)
+{
+    struct record record;
+    assert(b->is_leading);
+    record.type = RECORD_SUBSCRIPTION_DELETE;
+    record.queue = sub->topic->number;
+    record.subscription = (struct subscription_fields){.queue = sub->fields.queue};
+    batch_pin(b);
+    catch_up_drop(b, sub);
+    task_runners_cancel_replays(b, sub);
+    audit_subscription(b, sub, EVENT_SUBSCRIPTION_DELETE);
+    batch_add(b, NULL, &record);
+    subscription_delete(b->state, subscription_find(sub->topic, sub->fields.queue));
+    batch_unpin(b);
+}
+
+void
+broker_set_paused(struct broker *b, const struct subscription *sub, bool is_paused)
+{
+    const struct queue *q = sub->queue;
+    struct subscription_position position = sub->fields.position;
+    assert(b->is_leading);
+    if (position.is_paused == is_paused)
+        return;
+    if (!position.is_behind)
+        position.cursor = sub->topic->topic->end;
+    position.is_behind = true;
+    position.is_paused = is_paused;
+    batch_pin(b);
+    subscription_move(b, sub, &position, true);
+    audit_subscription(b, sub, is_paused ? EVENT_PAUSE : EVENT_RESUME);
+    task_runners_cancel_replays(b, sub);
+    if (q != NULL && queue_is_suspended(b->state, q)) {
+        task_runners_cancel(b, leader_queue_of(q));
+        task_runners_cancel(b, leader_queue_of(task_source(b->state, q, TASK_REDRIVE)));
+    }
+    batch_unpin(b);
+}
+
+/* Each subscription can have a replay and a dry replay to cancel. Ending one adds a TASK_SET
+ * record, and ending a replay also adds an event. None of them has more than 1 KiB of text. */
+_Static_assert(
+    LIMIT_SUBSCRIPTIONS * 3 * (2 * BATCH_RECORD_FIXED_BYTES + 1024) <=
+        BATCH_GROUP_MAX_BYTES - LIMIT_ENTRY_CLOSE_BYTES,
+    "cancelling the replays of a topic could exceed the size limit of a log entry");
+
+void
+topic_stop_backfills(struct broker *b, const struct queue *topic)
+{
+    for (uint32_t i = 0; i < topic->topic->subscription_count; i++) {
+        catch_up_drop(b, topic->topic->subscriptions[i]);
+        task_runners_cancel_replays(b, topic->topic->subscriptions[i]);
+    }
+}
+
+/* --- Dedicated queues --- */
+
 void
 subscription_defaults(uint64_t *settings)
 {
@@ -65,8 +311,8 @@ subscription_defaults(uint64_t *settings)
     settings[SETTING_KEY_MODE] = KEY_MODE_ORDERED;
 }
 
-/* Returns the definition of a subscription's dead-letter queue, NAME.dlq. That queue
- * gets the subscription's limits but not its delivery policies. It therefore never
+/* Returns the definition of a dedicated queue's dead-letter queue, NAME.dlq. That queue
+ * gets the dedicated queue's limits but not its delivery policies. It therefore never
  * dead-letters messages, and messages with the same message key do not wait for each
  * other. */
 static struct queue_spec
@@ -84,94 +330,34 @@ spec_of_dlq(const struct queue_spec *of, char name[LIMIT_QUEUE_NAME_BYTES])
     return dlq;
 }
 
-static unsigned
-check_subscription(const struct broker *b,
-                   const struct subscription_spec *spec,
-                   const struct queue *topic)
-{
-    unsigned code =
-        name_is_topic(spec->queue.name) ? FAILURE_NAME : check(b, &spec->queue, 1);
-    if (code != 0)
-        return code;
-    if (spec->queue.name.size + SUFFIX_BYTES > LIMIT_QUEUE_NAME_BYTES)
-        return FAILURE_NAME;
-    if (topic == NULL || topic->topic == NULL)
-        return FAILURE_NO_TOPIC;
-    if (!filter_is_valid(&spec->filter))
-        return FAILURE_TOPIC_FILTER;
-    if (topic->topic->subscription_count >= LIMIT_SUBSCRIPTIONS)
-        return FAILURE_SUBSCRIPTIONS;
-    return spec->from_ms == 0 || topic_reaches_back(b, topic, spec->from_ms)
-               ? 0
-               : FAILURE_RANGE;
-}
-
+/* The two queues count against the creator's max-queues quota, so the subscription itself does
+ * not. */
 unsigned
 broker_create_subscription(struct broker *b, const struct subscription_spec *spec)
 {
     char dlq_name[LIMIT_QUEUE_NAME_BYTES];
-    const struct queue *topic = state_topic_by_name(b->state, spec->topic);
-    unsigned code = check_subscription(b, spec, topic);
+    struct queue_spec queue = spec->queue;
+    struct record subscribe;
+    struct record dedicate;
+    unsigned code = name_is_topic(queue.name) ? FAILURE_NAME : check(b, &queue, 1);
     if (code != 0)
         return code;
-    struct queue_spec queue = spec->queue;
+    if (queue.name.size + SUFFIX_BYTES > LIMIT_QUEUE_NAME_BYTES)
+        return FAILURE_NAME;
+    code = plan_subscription(b, state_topic_by_name(b->state, spec->topic), queue.name,
+                             &spec->options, spec->from_ms, &subscribe);
+    if (code != 0)
+        return code;
     struct queue_spec dlq = spec_of_dlq(&queue, dlq_name);
     code = check(b, &dlq, 2);
     if (code != 0)
         return code;
-    struct subscription_fields fields = {
-        .topic = topic->number,
-        .is_behind = spec->from_ms != 0,
-        .cursor = topic_seek(topic->topic, spec->from_ms),
-        .from_ms = spec->from_ms < b->clock.time_ms ? spec->from_ms : b->clock.time_ms,
-        .filter = spec->filter,
-    };
-    if (!subscription_decodes(b->state->next_queue + 1, &fields))
-        return FAILURE_INTERNAL;
     batch_pin(b);
     queue.settings[SETTING_DEAD_LETTER_QUEUE] = operate_create_queue(b, &dlq)->number;
-    const struct queue *q = operate_create_queue(b, &queue);
-    subscription_apply(b, q, &fields, true);
-    audit_creation(b, q);
-    batch_unpin(b);
-    return 0;
-}
-
-unsigned
-broker_set_filter(struct broker *b, const struct queue *q, const struct filter *filter)
-{
-    if (q->subscription == NULL)
-        return FAILURE_NO_SUBSCRIPTION;
-    if (!filter_is_valid(filter))
-        return FAILURE_TOPIC_FILTER;
-    struct subscription_fields fields = q->subscription->fields;
-    fields.filter = *filter;
-    if (!subscription_decodes(q->number, &fields))
-        return FAILURE_INTERNAL;
-    subscription_apply(b, q, &fields, true);
-    audit_subscription(b, q, EVENT_FILTER);
-    return 0;
-}
-
-unsigned
-broker_set_paused(struct broker *b, const struct queue *q, bool is_paused)
-{
-    if (q->subscription == NULL)
-        return FAILURE_NO_SUBSCRIPTION;
-    struct subscription_fields fields = q->subscription->fields;
-    if (fields.is_paused == is_paused)
-        return 0;
-    if (!fields.is_behind)
-        fields.cursor = q->subscription->topic->topic->end;
-    fields.is_behind = true;
-    fields.is_paused = is_paused;
-    if (!subscription_decodes(q->number, &fields))
-        return FAILURE_INTERNAL;
-    batch_pin(b);
-    subscription_apply(b, q, &fields, true);
-    audit_subscription(b, q, is_paused ? EVENT_PAUSE : EVENT_RESUME);
-    task_runners_cancel(b, leader_queue_of(q));
-    task_runners_cancel(b, leader_queue_of(task_source(b->state, q, TASK_REDRIVE)));
+    dedicate.type = RECORD_QUEUE_DEDICATE;
+    dedicate.queue = operate_create_queue(b, &queue)->number;
+    operate_apply(b, &dedicate);
+    audit_subscribe(b, store(b, &subscribe), true);
     batch_unpin(b);
     return 0;
 }

@@ -1,9 +1,10 @@
 /* Creates and changes topics and subscriptions. Replays and redrives are tasks
- * (broker/task.h). Settings, credentials and deletion work as for any queue
+ * (broker/task.h). The settings, credentials and deletion of a topic work as for any queue
  * (broker/broker.h).
  *
  * The broker functions here are for the leader only. They return 0, or an error code
- * (rpc/error.h) without changing anything. A reply must wait for broker_barrier(). */
+ * (rpc/error.h) without changing anything. A reply must wait for broker_barrier(). The caller
+ * must have checked the client's permissions on the topic and on the queues. */
 #ifndef HF_BROKER_TOPICS_H
 #define HF_BROKER_TOPICS_H
 
@@ -16,31 +17,55 @@
  * FAILURE_NO_DISK_SPACE. */
 unsigned broker_create_topic(struct broker *b, const struct queue_spec *spec) MUST_USE;
 
+/* Subscribes the named queue to `topic`, which may be NULL. The subscription starts with the
+ * messages that were accepted from from_ms on, or with the next message if from_ms is 0. It is
+ * charged to the broker's current actor. The errors are:
+ * - FAILURE_NO_TOPIC, or FAILURE_NAME for an invalid name of the queue or the fallback queue.
+ * - FAILURE_NO_QUEUE if the queue is missing and options->outlives_queue is not set.
+ * - FAILURE_BOUND if the subscription exists.
+ * - FAILURE_TOPIC_FILTER if predicate_compile() rejects the filter.
+ * - FAILURE_ARGUMENT for an unknown form or notes that are too long.
+ * - FAILURE_RANGE if the archive does not reach back to from_ms.
+ * - FAILURE_SUBSCRIPTIONS, FAILURE_QUOTA_QUEUES, FAILURE_QUOTA_STORED_BYTES, FAILURE_NO_MEMORY or
+ *   FAILURE_NO_DISK_SPACE. */
+unsigned broker_bind(struct broker *b,
+                     const struct queue *topic,
+                     struct slice queue,
+                     const struct subscription_options *options,
+                     uint64_t from_ms) MUST_USE;
+/* Replaces the options of a subscription for all messages that it delivers from now on. `options`
+ * may borrow from the subscription. Invalidates the pointer `sub`. Fails with the errors of
+ * broker_bind() that concern the options and the stored bytes. */
+unsigned broker_set_subscription(struct broker *b,
+                                 const struct subscription *sub,
+                                 const struct subscription_options *options) MUST_USE;
+/* Deletes a subscription and cancels its replays. The queue and its messages remain. */
+void broker_unbind(struct broker *b, const struct subscription *sub);
+/* Pauses or resumes a subscription. Pausing stops new messages and cancels the subscription's
+ * replays, but the queue's messages can still be consumed. If all subscriptions of a dedicated
+ * queue are then paused, its other tasks are cancelled too. A resumed subscription catches up
+ * from the archive. */
+void
+broker_set_paused(struct broker *b, const struct subscription *sub, bool is_paused);
+
 struct subscription_spec {
     struct queue_spec queue; /* Its dead-letter-queue setting is ignored. */
     struct slice topic;
-    struct filter filter;
-    /* The subscription starts with the messages accepted from this time on, or with the
-     * next message if this is 0. */
-    uint64_t from_ms;
+    struct subscription_options options;
+    uint64_t from_ms; /* As in broker_bind(). */
 };
 
-/* Overwrites queue defaults with the defaults for a subscription. */
+/* Overwrites queue defaults with the defaults for a dedicated queue. */
 void subscription_defaults(uint64_t *settings);
-/* Creates the subscription NAME and the queue NAME.dlq, which gets only NAME's admin
- * credentials. Fails with the errors of broker_create_topic(), or with
- * FAILURE_NO_TOPIC, FAILURE_TOPIC_FILTER, FAILURE_SUBSCRIPTIONS or FAILURE_RANGE. */
+/* Atomically creates the dedicated queue NAME, its subscription and the queue NAME.dlq, which gets
+ * only NAME's admin credentials. Fails with the errors of broker_create_topic() and
+ * broker_bind(). */
 unsigned broker_create_subscription(struct broker *b,
                                     const struct subscription_spec *spec) MUST_USE;
-/* Sets the filter for all messages that enter the subscription from now on. Fails with
- * FAILURE_NO_SUBSCRIPTION or FAILURE_TOPIC_FILTER. */
-unsigned broker_set_filter(struct broker *b,
-                           const struct queue *q,
-                           const struct filter *filter) MUST_USE;
-/* Pauses or resumes a subscription. Pausing stops new messages and cancels its tasks,
- * but existing messages can still be consumed. A resumed subscription catches up from
- * the archive. Fails with FAILURE_NO_SUBSCRIPTION. */
-unsigned
-broker_set_paused(struct broker *b, const struct queue *q, bool is_paused) MUST_USE;
+
+/* --- Private to src/broker --- */
+
+/* Ends the replays and catch-ups of all subscriptions to a topic that is about to be deleted. */
+void topic_stop_backfills(struct broker *b, const struct queue *topic);
 
 #endif

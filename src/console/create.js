@@ -5,6 +5,7 @@ import { h } from "./dom.js";
 import { route } from "./format.js";
 import { buttonRow, confirmAction, button, closeButton, copyButton, detailList, field, form } from "./parts.js";
 import { openDialog } from "./screen.js";
+import { subscriptionFields, withoutUnusedScope } from "./subscriptions.js";
 
 function showCreated(created) {
   const { queue: name, kind, logins } = created;
@@ -26,7 +27,8 @@ function showCreated(created) {
 }
 
 function openCreateDialog(kind, given = {}, moreFields = () => []) {
-  const create = async (values) => showCreated(await runCommand(`${kind}/create`, { ...given, ...values }));
+  const create = async (values) =>
+    showCreated(await runCommand(`${kind}/create`, { ...given, ...withoutUnusedScope(values) }));
   const name = { name: "name", required: true, autofocus: true, maxlength: kind === "topic" ? 256 : 120 };
   openDialog({
     title: `New ${kind}`,
@@ -39,10 +41,7 @@ export const openNewQueueDialog = () => openCreateDialog("queue");
 export const openNewTopicDialog = () => openCreateDialog("topic");
 
 export function openNewSubscriptionDialog(topic) {
-  openCreateDialog("subscription", { topic }, () => [
-    field("Kind filter", { name: "kinds" }, "For example, article,photo. Leave empty to receive all kinds."),
-    field("Subject prefix", { name: "prefix" }, "For example, news/sport. Leave empty to receive all subjects."),
-  ]);
+  openCreateDialog("subscription", { topic }, subscriptionFields);
 }
 
 /** Returns a delete button that requires confirmation. contents describes the data that will be lost. */

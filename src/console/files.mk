@@ -33,6 +33,7 @@ console_files = \
 	src/console/sign-in.js \
 	src/console/snippets.js \
 	src/console/style.css \
+	src/console/subscriptions.js \
 	src/console/test-message.js \
 	src/console/topics.js \
 	src/console/uplot/uPlot.esm.js \

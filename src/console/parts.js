@@ -93,6 +93,12 @@ export function field(label, attributes, hint) {
   return h("label.field", label, input, hint && h("small", hint));
 }
 
+/** Returns a labelled list of choices. The first choice is the default, unless `chosen` is given. */
+export function selectField(label, attributes, choices, chosen) {
+  const options = choices.map((choice) => h("option", { selected: choice === chosen }, choice));
+  return h("label.field", label, h("select", attributes, options));
+}
+
 export function filterField(label, value, onchange) {
   const oninput = (event) => onchange(event.target.value);
   return h("input.filter", { type: "search", placeholder: label, "aria-label": label, maxlength: 120, value, oninput });

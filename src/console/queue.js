@@ -1,4 +1,4 @@
-// The screen for one queue or subscription: problems, charts, dead letters, messages, consumers and settings.
+// The screen for one queue: problems, charts, topics, dead letters, messages, consumers and settings.
 import { runCommand, may, maySee } from "./api.js";
 import { bar, queueCharts } from "./charts.js";
 import { connectionCode, loadPorts, openConnectDialog } from "./connect.js";
@@ -6,15 +6,15 @@ import { consumerTable } from "./consumers.js";
 import { deleteButton } from "./create.js";
 import { deadLetterQueue, deadLetters } from "./dead-letters.js";
 import { h } from "./dom.js";
-import { capitalize, count, number, route, topicName } from "./format.js";
+import { capitalize, count, number, topicName } from "./format.js";
 import { messageList } from "./messages.js";
 import { amount, confirmAction, button, head, localButton, mainButton, mark, section } from "./parts.js";
 import { advice } from "./problems.js";
 import { badges, bytes, oldest } from "./queues.js";
-import { openReplayDialog } from "./replay.js";
 import { action, showToast } from "./screen.js";
 import { isRecent, taskList } from "./tasks.js";
 import { settingsList } from "./settings.js";
+import { openBindDialog, topicsOfQueue } from "./subscriptions.js";
 import { openTestMessageDialog } from "./test-message.js";
 
 function busiestKeys(keys) {
@@ -80,12 +80,7 @@ function summary(queue) {
   const figure = (name, value) => h("div", h("dt", name), h("dd", value));
   const problem = (found) =>
     h("div.lead.marked", mark(found.severity), h("p", capitalize(found.text), h("small", advice(found))));
-  const topic =
-    queue.topic && maySee(topicName(queue.topic))
-      ? h("a", { href: route("topic", queue.topic) }, queue.topic)
-      : queue.topic;
   return [
-    topic && h("p.soft", "A subscription of ", topic, "."),
     h("div", queue.problems.map(problem)),
     h(
       "dl.figures",
@@ -120,17 +115,16 @@ export function queueScreen(name) {
   function view({ queue, targetName, target, page }) {
     const tasks = queue.tasks.filter(isRecent);
     const all = messageCount(queue);
-    const maySend = queue.kind === "queue" && may(name, "publish");
-    // A user who can view the topic starts replays from the topic screen, which shows the archive.
-    const topic = queue.topic && topicName(queue.topic);
-    const mayReplay = topic && !maySee(topic) && queue.state !== "paused" && may(name, "manage");
-    const mayDelete = queue.kind !== "dlq" && (may(name, "admin") || (topic && may(topic, "admin")));
+    const maySend = queue.kind !== "dlq" && may(name, "publish");
+    const mayBind = queue.kind !== "dlq" && may(name, "manage", "admin");
+    const ownsOnlyTopic = queue.kind === "subscription" && queue.topic && may(topicName(queue.topic), "admin");
+    const mayDelete = queue.kind !== "dlq" && (may(name, "admin") || ownsOnlyTopic);
     return [
       head(
         h("div.title", h("h1", name), badges(queue)),
         localButton("Connect", () => openConnectDialog(name, queue.kind)),
         maySend && button("Send a test message", () => openTestMessageDialog(name)),
-        mayReplay && button("Replay", () => openReplayDialog(name)),
+        mayBind && button("Bind to a topic", () => openBindDialog({ name })),
         may(name, "manage") && [pauseButton(queue), button("Purge", purgeHandler(queue))],
       ),
       summary(queue),
@@ -141,6 +135,7 @@ export function queueScreen(name) {
         "div.split",
         h(
           "div",
+          topicsOfQueue(queue),
           consumerTable(queue),
           tasks.length > 0 && section("Tasks", null, taskList(tasks)),
           queue.reasons?.total > 0 && deadLetters(queue, messages.showDead),

@@ -18,8 +18,8 @@ const isPaused = ({ paused, state }) => paused || state === "paused";
 
 /** Returns the labels that follow a queue's name. */
 export const badges = (queue) => [
-  queue.kind === "subscription" &&
-    h("span.badge", { title: `A subscription of the topic ${queue.topic}` }, "Subscription"),
+  queue.topic && h("span.badge", { title: `A subscription of the topic ${queue.topic}` }, "Subscription"),
+  !queue.topic && queue.binding_count > 1 && h("span.badge", `${queue.binding_count} topics`),
   isPaused(queue) && h("span.badge.paused", "Paused"),
 ];
 

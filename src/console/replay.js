@@ -72,8 +72,11 @@ function confirmReplay(request, dryRun, goBack) {
   });
 }
 
-/** Opens the replay dialog. topic is the "topic inspect" reply, or undefined if the signed-in key cannot view it. */
-export function openReplayDialog(subscription, topic) {
+/**
+ * Opens the dialog that replays from the topic topicName to the queue `subscription`. topic is the "topic inspect"
+ * reply, or undefined if the signed-in key cannot view the topic.
+ */
+export function openReplayDialog(subscription, topicName, topic) {
   const last = (time) => ({ from: Math.max(now() - time, topic?.archive_since_ms ?? 0), to: undefined });
   let range = last(HOUR);
   let options = {};
@@ -96,18 +99,18 @@ export function openReplayDialog(subscription, topic) {
 
   async function countMessages(values) {
     options = values;
-    const request = { subscription, from: utc(range.from), to: utc(range.to), ...options };
+    const request = { subscription, topic: topicName, from: utc(range.from), to: utc(range.to), ...options };
     confirmReplay(request, await runCommand("replay/start", { ...request, "dry-run": true }), () => openDialog(dialog));
   }
 
   const dialog = {
-    title: `Replay to ${subscription}`,
+    title: `Replay ${topicName} to ${subscription}`,
     view: () => [
       h(
         "p",
         "Only this subscription receives the replayed messages, filtered and in their original order. It continues to receive new messages.",
       ),
-      topic && archiveChart(topic, range),
+      topic?.archive_since_ms && archiveChart(topic, range),
       form(
         "Count the messages",
         countMessages,

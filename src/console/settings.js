@@ -2,7 +2,7 @@
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
 import { number } from "./format.js";
-import { button, field, form, localButton, section } from "./parts.js";
+import { button, field, form, localButton, section, selectField } from "./parts.js";
 import { closeDialog, draw, openDialog, showToast } from "./screen.js";
 
 /** The settings that are always shown. The server supplies the explanation of every setting. */
@@ -23,16 +23,7 @@ function shown(setting, value = setting.value) {
 
 function valueField({ value, min, max, words, max_is_unlimited }) {
   const common = { name: "value", autofocus: true };
-  if (words)
-    return h(
-      "label.field",
-      "Value",
-      h(
-        "select",
-        common,
-        words.map((word) => h("option", { selected: word === value }, word)),
-      ),
-    );
+  if (words) return selectField("Value", common, words, value);
   if (typeof value !== "number") return field("Value", { ...common, value });
   if (max_is_unlimited)
     return field(

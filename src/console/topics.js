@@ -4,22 +4,11 @@ import { openConnectDialog } from "./connect.js";
 import { connection } from "./connection.js";
 import { openNewSubscriptionDialog, openNewTopicDialog, deleteButton } from "./create.js";
 import { h } from "./dom.js";
-import { capitalize, count, number, rate, route, size, topicName } from "./format.js";
-import {
-  amount,
-  confirmAction,
-  button,
-  head,
-  localButton,
-  mainButton,
-  mark,
-  queueLink,
-  section,
-  table,
-} from "./parts.js";
+import { count, number, rate, route, size, topicName } from "./format.js";
+import { amount, button, head, localButton, mainButton, mark, queueLink, section, table } from "./parts.js";
 import { archiveChart, openReplayDialog } from "./replay.js";
+import { openBindDialog, ownsTopic, subscriptionButtons, subscriptionNotes } from "./subscriptions.js";
 import { isRecent, taskList } from "./tasks.js";
-import { action, showToast } from "./screen.js";
 import { openTestMessageDialog } from "./test-message.js";
 
 export function topicsScreen() {
@@ -45,51 +34,21 @@ export function topicsScreen() {
   return { title: "Topics", load: () => runCommand("topic/list"), view };
 }
 
-function subscriptionName({ queue, severity, kinds, prefix, state, lag }) {
-  const filter = [kinds && `kinds ${kinds}`, prefix && `subject prefix ${prefix}`].filter(Boolean).join("; ");
-  return h(
-    "div.marked",
-    mark(severity),
-    h(
-      "div",
-      queueLink(queue),
-      h("small", capitalize(filter || "all messages")),
-      state !== "live" && h("small.warn", `${capitalize(state)}, ${count(lag, "message")} behind`),
-    ),
-  );
-}
-
-function pauseButton({ queue: name, state }) {
-  const resume = action(async () => {
-    await runCommand("subscription/resume", { name });
-    showToast(`Resumed ${name}.`);
-  });
-  const confirmation = {
-    title: `Pause ${name}?`,
-    text: "The subscription stops receiving messages, and its tasks are stopped. When you resume it, it catches up on the messages that are still in the archive.",
-    verb: "Pause",
-    async work() {
-      await runCommand("subscription/pause", { name });
-      return `${name} is paused.`;
-    },
-  };
-  if (state === "paused") return button("Resume", resume, { "aria-label": `Resume ${name}` });
-  return button("Pause", () => confirmAction(confirmation), { "aria-label": `Pause ${name}` });
+function subscriptionName(row) {
+  const name = row.kind ? queueLink(row.queue) : row.queue; // The kind is absent if the queue is missing or hidden.
+  return h("div.marked", mark(row.queue_missing ? "warn" : row.severity), h("div", name, subscriptionNotes(row)));
 }
 
 function subscriptions(topic) {
   const { topic: name, subscriptions: rows, subscription_count: all } = topic;
-  const isOwner = may(topicName(name), "manage", "admin");
-  const buttons = (row) => [
-    topic.archive_since_ms &&
-      row.state !== "paused" &&
-      may(row.queue, "manage") &&
-      button("Replay", () => openReplayDialog(row.queue, topic), { "aria-label": `Replay to ${row.queue}` }),
-    isOwner && pauseButton(row),
-  ];
+  const replay = (row) => (topic.archive_since_ms ? () => openReplayDialog(row.queue, name, topic) : undefined);
+  const buttons = (row) => subscriptionButtons(row, row.queue, replay(row));
   return section(
     "Subscriptions",
-    isOwner && maySomewhere("admin") && button("New subscription", () => openNewSubscriptionDialog(name)),
+    ownsTopic(name) && [
+      maySomewhere("manage", "admin") && button("Bind a queue", () => openBindDialog({ topic: name })),
+      maySomewhere("admin") && button("New subscription", () => openNewSubscriptionDialog(name)),
+    ],
     table({
       label: "Subscriptions",
       columns: [
@@ -110,11 +69,14 @@ function subscriptions(topic) {
 
 export function topicScreen(name) {
   function view(topic) {
-    const isOwn = (task) => topic.subscriptions.some(({ queue }) => queue === task.queue);
+    const isSubscribed = (task) => topic.subscriptions.some(({ queue }) => queue === task.queue);
+    const isOwn = (task) => (task.topic ? task.topic === name : isSubscribed(task));
     const tasks = connection.overview.tasks.filter(isRecent).filter(isOwn);
     const archive = topic.archive_since_ms
       ? `The archive retains messages for ${count(topic.archive_days, "day")}.`
       : "The topic has no archive.";
+    const bound = topic.subscription_count;
+    const contents = bound > 0 ? `its archive and ${count(bound, "subscription")}` : "its archive";
     return h(
       "div.column",
       head(
@@ -131,7 +93,7 @@ export function topicScreen(name) {
       topic.archive_since_ms && archiveChart(topic),
       subscriptions(topic),
       tasks.length > 0 && section("Tasks", null, taskList(tasks)),
-      topic.subscription_count === 0 && may(topicName(name), "admin") && deleteButton("topic", name, "its archive"),
+      may(topicName(name), "admin") && deleteButton("topic", name, contents),
     );
   }
   return { title: name, load: () => runCommand("topic/inspect", { name }), view };

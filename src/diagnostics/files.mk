@@ -15,4 +15,6 @@ src_diagnostics_libdiagnostics_a_SOURCES = \
 	src/diagnostics/reasons.c src/diagnostics/reasons.h \
 	src/diagnostics/report.c src/diagnostics/report.h \
 	src/diagnostics/sample.c src/diagnostics/sample.h \
+	src/diagnostics/subscriptions.c \
+	src/diagnostics/subscriptions.h \
 	src/diagnostics/walk.c src/diagnostics/walk.h

@@ -3,8 +3,8 @@
  * read them from here.
  *
  * The monitor's data is not replicated. A new leader starts its rates from scratch and
- * reports when it began measuring. A scan costs O(queues), regardless of the number of
- * messages and sessions. Core thread only. */
+ * reports when it began measuring. A scan costs O(queues + subscriptions), regardless of
+ * the number of messages and sessions. Core thread only. */
 #ifndef HF_DIAGNOSTICS_MONITOR_H
 #define HF_DIAGNOSTICS_MONITOR_H
 

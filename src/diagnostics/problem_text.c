@@ -5,6 +5,7 @@
 #include "base/minmax.h"
 #include "base/plural.h"
 #include "base/text.h"
+#include "base/topic_name.h"
 #include "broker/quota.h"
 #include "broker/session.h"
 #include "diagnostics/consumers.h"
@@ -616,6 +617,22 @@ missed(struct problem_text *s, const struct problem_subject *of)
            "raise the topic's archive-days and archive-max-bytes.");
 }
 
+static void
+queue_missing(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_printf(&s->text, "The topic has %s whose queue does not exist.",
+                 counted(of->queue->missing_queues, "subscription").text);
+    bytes_put_text(
+        &s->cause,
+        "An SNS subscription remains when its queue is deleted. Its messages go to its "
+        "fallback queue if it has one, and are otherwise missed.");
+    bytes_printf(
+        &s->next,
+        "See 'holdfastctl topic show %s'. Create each missing queue, or remove its "
+        "subscription with 'holdfastctl subscription unbind QUEUE --topic %s'.",
+        name_plain_text(of->name), name_plain_text(of->name));
+}
+
 /* Returns the group that contains more than half of the scanned messages, or NULL. */
 static const struct group *
 dominant(const struct groups *groups)
@@ -810,7 +827,9 @@ paused(struct problem_text *s, const struct problem_subject *of)
         "The subscription was paused manually. The audit log shows by whom.");
     advise(s, of,
            "Run 'holdfastctl subscription resume NAME' before its messages expire "
-           "from the archive, or delete the subscription.");
+           "from the archive, or delete the subscription. If the queue has several "
+           "topics, "
+           "add --topic.");
 }
 
 static void
@@ -850,6 +869,7 @@ problem_text_init(struct problem_text *s,
         [PROBLEM_FAILING] = failing,
         [PROBLEM_NEARLY_FULL] = nearly_full,
         [PROBLEM_MISSED] = missed,
+        [PROBLEM_QUEUE_MISSING] = queue_missing,
         [PROBLEM_DEAD_LETTERS] = dead_letters,
         [PROBLEM_LOOK_AHEAD] = look_ahead,
         [PROBLEM_NO_CONSUMER] = no_consumer,

@@ -228,6 +228,7 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
     set(p, PROBLEM_LOOK_AHEAD, warn_if(f->is_look_ahead_full), now_ms);
     set(p, PROBLEM_MISSED, critical_if(is_recent(f->missed_ms, now_ms), SEVERITY_NONE),
         f->missed_ms);
+    set(p, PROBLEM_QUEUE_MISSING, warn_if(f->missing_queues > 0), now_ms);
     set(p, PROBLEM_DEAD_LETTERS, dead_letter_severity(f, now_ms), f->dead_lettered_ms);
     set(p, PROBLEM_STUCK_CONSUMER, warn_if(f->slowest_age_ms >= PROBLEM_STUCK_MS),
         now_ms - f->slowest_age_ms);

@@ -17,11 +17,10 @@
 #include <inttypes.h>
 #include <string.h>
 
-#define SPARKLINE_STEPS      (15 * MINUTE_MS / DEPTHS_STEP_MS)
-#define SESSIONS_LISTED      100
-#define SUBSCRIPTIONS_LISTED 200
-#define GROUPED_MESSAGES     5000
-#define TOPIC_HOURS          168
+#define SPARKLINE_STEPS  (15 * MINUTE_MS / DEPTHS_STEP_MS)
+#define SESSIONS_LISTED  100
+#define GROUPED_MESSAGES 5000
+#define TOPIC_HOURS      168
 
 const struct queue *
 report_visible_queue(const struct report *r, const struct monitored_queue *sq)
@@ -278,22 +277,56 @@ report_storage(struct json_writer *w, const struct queue *q)
     json_put_u64(w, "segments", q->segments.count);
 }
 
-static void
-put_row(struct report *r, const struct queue *q, const struct monitored_queue *sq)
+/* Returns the subscription of q that follows `after` among those that the caller may see, or NULL.
+ * If `after` is NULL, returns the first one. */
+static const struct subscription *
+next_subscription(const struct report *r,
+                  const struct queue *q,
+                  const struct subscription *after)
 {
-    const struct subscription *sub = q->subscription;
+    const struct subscription *sub =
+        after != NULL ? subscription_next_of(after)
+                      : subscription_first_of(r->state, slice_from_text(q->name));
+    while (sub != NULL && !r->can_see_subscription_cb(r->ctx, sub))
+        sub = subscription_next_of(sub);
+    return sub;
+}
+
+/* Writes the number of the queue's subscriptions, their total lag and the worst of their states.
+ * If there is only one subscription, also writes its topic. */
+static void
+put_subscription_summary(struct report *r, const struct queue *q)
+{
+    const struct subscription *sub = NULL;
+    const struct subscription *worst = NULL;
+    uint64_t count = 0;
+    uint64_t lag = 0;
+    while ((sub = next_subscription(r, q, sub)) != NULL) {
+        if (worst == NULL ||
+            (sub->fields.position.is_behind && !worst->fields.position.is_paused))
+            worst = sub;
+        count++;
+        lag += subscription_lag(sub);
+    }
+    json_put_u64(&r->w, "binding_count", count);
+    if (worst == NULL)
+        return;
+    if (count == 1)
+        json_put_string(&r->w, "topic", name_plain_text(worst->topic->name));
+    json_put_string(&r->w, "state", subscription_state_name(worst));
+    json_put_u64(&r->w, "lag", lag);
+}
+
+/* Writes the kind and the counters of a queue. */
+static void
+put_counters(struct report *r, const struct queue *q, const struct monitored_queue *sq)
+{
     struct json_writer *w = &r->w;
     struct sum sum = {0};
-    json_put_string(w, "queue", q->name);
-    if (sub != NULL) {
-        json_put_string(w, "kind", "subscription");
-        json_put_string(w, "topic", name_plain_text(sub->topic->name));
-        json_put_string(w, "state", subscription_state_name(sub));
-        json_put_u64(w, "lag", sq->sample.lag);
-    } else {
-        json_put_string(w, "kind",
-                        subscription_of_dlq(r->state, q) != NULL ? "dlq" : "queue");
-    }
+    json_put_string(w, "kind",
+                    q->is_dedicated                     ? "subscription"
+                    : queue_of_dlq(r->state, q) != NULL ? "dlq"
+                                                        : "queue");
     json_put_bool(w, "paused", q->is_paused);
     sum_add(&sum, sq);
     put_counts(r, &sum);
@@ -304,6 +337,14 @@ put_row(struct report *r, const struct queue *q, const struct monitored_queue *s
         json_put_u64(w, "consumers", sq->sample.consumers);
         json_put_u64(w, "polls", sq->sample.polls);
     }
+}
+
+static void
+put_row(struct report *r, const struct queue *q, const struct monitored_queue *sq)
+{
+    json_put_string(&r->w, "queue", q->name);
+    put_subscription_summary(r, q);
+    put_counters(r, q, sq);
 }
 
 /* Returns a queue's sort score. The criteria are, in order, the severity and the kind of
@@ -329,7 +370,7 @@ attention_score(const struct monitored_queue *sq)
 static bool
 is_listed(const struct report *r, const struct queue *q)
 {
-    const struct queue *sub = subscription_of_dlq(r->state, q);
+    const struct queue *sub = queue_of_dlq(r->state, q);
     return q->topic == NULL && (sub == NULL || !r->can_see_cb(r->ctx, sub));
 }
 
@@ -408,12 +449,28 @@ put_consumers(struct report *r, const struct queue *q, const struct queue_sample
     json_object_end(w);
 }
 
+static void
+put_bindings(struct report *r, const struct queue *q)
+{
+    const struct subscription *sub = NULL;
+    json_array_begin(&r->w, "bindings");
+    for (int i = 0;
+         i < SUBSCRIPTIONS_LISTED && (sub = next_subscription(r, q, sub)) != NULL;
+         i++) {
+        json_object_begin(&r->w, NULL);
+        subscription_put(&r->w, sub, POLICY_LISTED_BYTES);
+        json_object_end(&r->w);
+    }
+    json_array_end(&r->w);
+}
+
 void
 report_queue(struct report *r, const struct queue *q)
 {
     const struct monitored_queue sq = resample(r, q);
     struct groups groups;
     put_row(r, q, &sq);
+    put_bindings(r, q);
     rates_put_history(&r->w, &sq.rates, RATES_MINUTES);
     depths_put_history(&r->w, r->depths, q, DEPTHS_STEPS, r->now_ms);
     report_problems(r, q, NULL);
@@ -450,23 +507,21 @@ put_hours(struct report *r, const struct topic *t)
     json_array_end(&r->w);
 }
 
-/* Writes a topic's subscriptions. Permission to see the topic includes its
- * subscriptions. */
+/* Writes a topic's subscriptions, each with the counters of its queue if the caller may see that
+ * queue. */
 static void
 put_subscriptions(struct report *r, const struct topic *t)
 {
-    uint32_t listed = 0;
     json_array_begin(&r->w, "subscriptions");
-    LIST_FOREACH (node, &t->subscriptions) {
-        const struct subscription *sub =
-            CONTAINER_OF(node, struct subscription, in_topic);
-        if (listed++ == SUBSCRIPTIONS_LISTED)
-            break;
-        const struct monitored_queue sq = resample(r, sub->queue);
+    for (uint32_t i = 0; i < t->subscription_count && i < SUBSCRIPTIONS_LISTED; i++) {
+        const struct subscription *sub = t->subscriptions[i];
         json_object_begin(&r->w, NULL);
-        put_row(r, sub->queue, &sq);
-        json_put_string(&r->w, "kinds", sub->fields.filter.kinds);
-        json_put_string(&r->w, "prefix", sub->fields.filter.prefix);
+        json_put_string(&r->w, "queue", subscription_queue_name(sub));
+        subscription_put(&r->w, sub, POLICY_LISTED_BYTES);
+        if (sub->queue != NULL && r->can_see_cb(r->ctx, sub->queue)) {
+            const struct monitored_queue sq = resample(r, sub->queue);
+            put_counters(r, sub->queue, &sq);
+        }
         json_object_end(&r->w);
     }
     json_array_end(&r->w);

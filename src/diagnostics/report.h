@@ -7,6 +7,7 @@
 
 #include "diagnostics/depths.h"
 #include "diagnostics/monitor.h"
+#include "diagnostics/subscriptions.h"
 
 struct report {
     struct json_writer w;
@@ -20,6 +21,8 @@ struct report {
      * caller may read its messages. */
     bool (*can_see_cb)(const void *ctx, const struct queue *q);
     bool (*can_read_cb)(const void *ctx, const struct queue *q);
+    /* Returns true if the caller may see a subscription. */
+    bool (*can_see_subscription_cb)(const void *ctx, const struct subscription *sub);
     const void *ctx;
 };
 
@@ -44,7 +47,8 @@ void report_queues(struct report *r, const char *match);
  * number of paged-out messages and of segments. */
 void report_storage(struct json_writer *w, const struct queue *q);
 
-/* Writes the details of one queue: counts, rates, problems and consumers. Includes
+/* Writes the details of one queue: counts, rates, problems, subscriptions and consumers.
+ * Includes
  * message keys and dead-letter reasons if the caller may read messages. Call it only on
  * the leader. */
 void report_queue(struct report *r, const struct queue *q);

@@ -5,6 +5,7 @@
 #include "broker/dead_letters.h"
 #include "broker/paging.h"
 #include "broker/publish.h"
+#include "diagnostics/subscriptions.h"
 #include "queue/backlog.h"
 #include "queue/dedup.h"
 #include "queue/message_history.h"
@@ -43,7 +44,7 @@ read_backlog(struct queue_sample *f, const struct broker *b, const struct queue 
     /* resident_percent warns of rejected publishes, so it does not apply to a
      * subscription. A subscription without free memory falls behind its topic
      * instead. */
-    if (q->subscription == NULL)
+    if (!q->is_dedicated)
         f->resident_percent =
             100 * queue_resident_bytes(q) / publish_resident_max(b, q);
     f->disk_bytes =
@@ -67,6 +68,23 @@ read_failures(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
     f->blocked = failures_count_blocked(q, failures);
 }
 
+static void
+read_subscriptions(struct queue_sample *f, const struct state *s, const struct queue *q)
+{
+    const struct subscription *sub =
+        q->subscription_count > 0 ? subscription_first_of(s, slice_from_text(q->name))
+                                  : NULL;
+    f->is_paused = false;
+    f->lag = f->missed = 0;
+    for (; sub != NULL; sub = subscription_next_of(sub)) {
+        f->is_paused = f->is_paused || sub->fields.position.is_paused;
+        f->lag += subscription_lag(sub);
+        f->missed += sub->fields.position.missed;
+    }
+    f->missed_ms = f->missed > 0 ? q->notified.missed_ms : 0;
+    f->missing_queues = q->topic != NULL ? topic_missing_queues(q->topic) : 0;
+}
+
 void
 sample_read_queue(struct queue_sample *f,
                   const struct state *s,
@@ -84,8 +102,7 @@ sample_read_queue(struct queue_sample *f,
                  live.columns[STATS_DELAYED];
     f->in_flight = q->counts.in_flight;
     f->dead = dead_letters_count(s, q);
-    f->dead_elsewhere =
-        q->subscription == NULL ? queue_dead_letters(s, q) - f->dead : 0;
+    f->dead_elsewhere = !q->is_dedicated ? queue_dead_letters(s, q) - f->dead : 0;
     f->oldest_age_ms = sample_age_ms(backlog_first_ready_ms(q), now_ms);
     f->consumers = live.columns[STATS_SUBSCRIBERS];
     f->consumers_ready = live.ready_consumers;
@@ -97,19 +114,14 @@ sample_read_queue(struct queue_sample *f,
                                      ? first->delivery.source_queue != 0
                                      : f->waiting > 0 && queue_is_dead_target(s, q);
     f->has_key_limit = key_mode == KEY_MODE_ORDERED || key_mode == KEY_MODE_LIMIT;
-    f->is_subscription = q->subscription != NULL;
-    f->is_subscription_dlq = subscription_of_dlq(s, q) != NULL;
+    f->is_subscription = q->is_dedicated;
+    f->is_subscription_dlq = queue_of_dlq(s, q) != NULL;
     f->is_delivery_paused = q->is_paused;
     f->dedup_ids = q->dedups.count;
     read_failures(f, q, now_ms);
     read_tasks(f, q, now_ms);
     read_backlog(f, b, q);
-    if (q->subscription == NULL)
-        return;
-    f->is_paused = q->subscription->fields.is_paused;
-    f->lag = subscription_lag(q->subscription);
-    f->missed = q->subscription->fields.missed;
-    f->missed_ms = q->notified.missed_ms;
+    read_subscriptions(f, s, q);
 }
 
 uint64_t

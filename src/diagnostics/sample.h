@@ -39,7 +39,7 @@ struct queue_sample {
     /* True if the queue's key-mode can make a message wait for other messages with the
      * same key. */
     bool has_key_limit;
-    bool is_subscription;
+    bool is_subscription;     /* True for a dedicated queue (queue/subscription.h). */
     bool is_subscription_dlq; /* True if this is the NAME.dlq of a subscription. */
     bool is_delivery_paused;  /* True after `queue pause`. */
     /* The number of deduplication ids, which count towards max-messages-memory. */
@@ -63,11 +63,14 @@ struct queue_sample {
     uint64_t task_moved; /* The number of messages that the failed task had moved. */
     unsigned task_failure;
 
-    /* The next four fields apply only to a topic's subscriptions. */
+    /* The next four fields combine all subscriptions of the queue. is_paused is true if any of
+     * them is paused, and the counts are sums. */
     bool is_paused;
     uint64_t lag;
     uint64_t missed;
-    uint64_t missed_ms; /* When the subscription last missed messages. */
+    uint64_t missed_ms; /* When a subscription last missed messages. */
+    /* For a topic, the number of its subscriptions whose queue does not exist. */
+    uint32_t missing_queues;
 
     /* The health monitor (monitor.h) derives the remaining fields from successive
      * scans. */
@@ -138,7 +141,7 @@ struct cluster_sample {
 };
 
 /* Updates the fields of f that can be read directly from the queue. Leaves the fields
- * that the monitor derives unchanged. Costs O(log messages). */
+ * that the monitor derives unchanged. Costs O(log messages + subscriptions). */
 void sample_read_queue(struct queue_sample *f,
                        const struct state *s,
                        const struct broker *b,

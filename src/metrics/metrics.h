@@ -48,12 +48,6 @@ void commit_watch_tick(struct commit_watch *w,
 
 /* --- the snapshot --- */
 
-enum metrics_kind {
-    METRICS_QUEUE,
-    METRICS_TOPIC,
-    METRICS_SUBSCRIPTION,
-};
-
 struct metrics_queue {
     char name[STORED_NAME_BYTES + 1];
     struct queue_counts counts;
@@ -80,19 +74,24 @@ struct metrics_queue {
     /* The number of connections by mode and role. The first index is 0 for distribute
      * mode and 1 for copy mode. */
     uint64_t connections[2][ROLE_COUNT];
-    enum metrics_kind kind;
+    bool is_topic;
     struct {
         uint64_t subscriptions;
         uint64_t archive_bytes;
         uint64_t oldest_secs;
     } topic;
-    struct {
-        char topic[STORED_NAME_BYTES + 1];
-        uint64_t lag;
-        uint64_t paused;
-        uint64_t missed;
-        uint64_t dead;
-    } subscription;
+};
+
+/* One subscription. The fields `dead` and `replayed` describe its queue as a whole. */
+struct metrics_subscription {
+    char queue[LIMIT_QUEUE_NAME_BYTES + 1];
+    char topic[TOPIC_NAME_BYTES + 1];
+    uint64_t lag;
+    uint64_t paused;        /* 1 if the subscription is paused. */
+    uint64_t queue_missing; /* 1 if its queue does not exist. */
+    uint64_t missed;
+    uint64_t dead;
+    uint64_t replayed;
 };
 
 /* One quota of one tenant. */
@@ -143,6 +142,8 @@ struct metrics {
     uint32_t problems[PROBLEM_KIND_COUNT][SEVERITY_COUNT];
     struct metrics_quota
         *quotas; /* An owned array of quota_count elements. May be NULL. */
+    struct metrics_subscription *subscriptions; /* The snapshot owns the array. */
+    size_t subscription_count;
     size_t quota_count;
     uint32_t queues_total;
     uint32_t queue_count; /* The number of elements in queues, at most queues_total. */

@@ -18,7 +18,8 @@
 struct family {
     const char *name;
     enum prom_type type;
-    size_t offset; /* The offset of a uint64_t in struct metrics_queue. */
+    size_t
+        offset; /* The offset of a uint64_t in struct metrics_queue or metrics_subscription. */
     const char *help;
 };
 
@@ -38,43 +39,69 @@ static const struct family OF_TOPICS[] = {
     {.name = NULL},
 };
 
+#define SUBSCRIPTION_FIELD(field) offsetof(struct metrics_subscription, field)
+
 static const struct family OF_SUBSCRIPTIONS[] = {
-    {"holdfast_subscription_lag_messages", PROM_GAUGE, FIELD(subscription.lag),
+    {"holdfast_subscription_lag_messages", PROM_GAUGE, SUBSCRIPTION_FIELD(lag),
      "Topic messages that a full or paused subscription has not yet reached, counted "
      "before filtering."},
-    {"holdfast_subscription_paused", PROM_GAUGE, FIELD(subscription.paused),
+    {"holdfast_subscription_paused", PROM_GAUGE, SUBSCRIPTION_FIELD(paused),
      "1 while the subscription is paused."},
-    {"holdfast_subscription_missed_messages", PROM_GAUGE, FIELD(subscription.missed),
+    {"holdfast_subscription_missed_messages", PROM_GAUGE, SUBSCRIPTION_FIELD(missed),
      "Topic messages that were deleted from the archive before the subscription "
-     "reached them, counted before filtering."},
-    {"holdfast_subscription_dead_letters", PROM_GAUGE, FIELD(subscription.dead),
-     "Current number of dead letters of the subscription."},
-    {"holdfast_subscription_replayed_total", PROM_COUNTER, FIELD(totals.replayed),
-     "Messages that replays have added to the subscription."},
+     "reached them, counted before filtering, and matching messages for which there "
+     "was no queue."},
+    {"holdfast_subscription_queue_missing", PROM_GAUGE,
+     SUBSCRIPTION_FIELD(queue_missing),
+     "1 while the queue of the subscription does not exist."},
+    {"holdfast_subscription_dead_letters", PROM_GAUGE, SUBSCRIPTION_FIELD(dead),
+     "Current number of dead letters of the subscription's queue."},
+    {"holdfast_subscription_replayed_total", PROM_COUNTER, SUBSCRIPTION_FIELD(replayed),
+     "Messages that replays have added to the subscription's queue."},
     {.name = NULL},
 };
 
-static void
-put_family(struct prom *p,
-           const struct metrics *m,
-           const struct family *family,
-           enum metrics_kind kind)
+/* Writes the header of a family. Returns true if this node also reports the family's values.
+ * Only the leader reports gauges. */
+static bool
+begin_family(struct prom *p, const struct metrics *m, const struct family *family)
 {
     prom_family(p, family->name, family->type, family->help);
-    if (family->type == PROM_GAUGE && m->replica.log.role != RLOG_LEADER)
+    return family->type != PROM_GAUGE || m->replica.log.role == RLOG_LEADER;
+}
+
+static uint64_t
+value_of(const struct family *family, const void *row)
+{
+    return *(const uint64_t *)(const void *)((const char *)row + family->offset);
+}
+
+static void
+put_topic_family(struct prom *p, const struct metrics *m, const struct family *family)
+{
+    if (!begin_family(p, m, family))
         return;
     for (uint32_t i = 0; i < m->queue_count; i++) {
-        const struct metrics_queue *q = &m->queues[i];
-        if (q->kind != kind)
+        if (!m->queues[i].is_topic)
             continue;
         prom_begin(p);
-        if (kind == METRICS_SUBSCRIPTION)
-            prom_label(p, "subscription", q->name);
-        prom_label(
-            p, "topic",
-            name_plain_text(kind == METRICS_TOPIC ? q->name : q->subscription.topic));
-        prom_u64(p,
-                 *(const uint64_t *)(const void *)((const char *)q + family->offset));
+        prom_label(p, "topic", name_plain_text(m->queues[i].name));
+        prom_u64(p, value_of(family, &m->queues[i]));
+    }
+}
+
+static void
+put_subscription_family(struct prom *p,
+                        const struct metrics *m,
+                        const struct family *family)
+{
+    if (!begin_family(p, m, family))
+        return;
+    for (size_t i = 0; i < m->subscription_count; i++) {
+        prom_begin(p);
+        prom_label(p, "subscription", m->subscriptions[i].queue);
+        prom_label(p, "topic", m->subscriptions[i].topic);
+        prom_u64(p, value_of(family, &m->subscriptions[i]));
     }
 }
 
@@ -100,9 +127,9 @@ static void
 metrics_put_topics(struct prom *p, const struct metrics *m)
 {
     for (const struct family *family = OF_TOPICS; family->name != NULL; family++)
-        put_family(p, m, family, METRICS_TOPIC);
+        put_topic_family(p, m, family);
     for (const struct family *family = OF_SUBSCRIPTIONS; family->name != NULL; family++)
-        put_family(p, m, family, METRICS_SUBSCRIPTION);
+        put_subscription_family(p, m, family);
     put_events(p, &m->events);
 }
 

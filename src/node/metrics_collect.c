@@ -128,24 +128,11 @@ collect_queue(const struct broker *b,
 static void
 collect_topic(const struct topic *t, struct metrics_queue *to)
 {
-    to->kind = METRICS_TOPIC;
+    to->is_topic = true;
     to->topic.subscriptions = t->subscription_count;
     to->topic.archive_bytes = topic_archive_bytes(t);
     if (t->first < t->count)
         to->topic.oldest_secs = t->segments[t->first].first_ms / 1000;
-}
-
-static void
-collect_subscription(const struct state *s,
-                     const struct subscription *sub,
-                     struct metrics_queue *to)
-{
-    to->kind = METRICS_SUBSCRIPTION;
-    memcpy(to->subscription.topic, sub->topic->name, sizeof to->subscription.topic);
-    to->subscription.lag = subscription_lag(sub);
-    to->subscription.paused = sub->fields.is_paused;
-    to->subscription.missed = sub->fields.missed;
-    to->subscription.dead = queue_dead_letters(s, sub->queue);
 }
 
 static enum delivery_failure
@@ -166,9 +153,7 @@ is_reported(const struct state *s, const struct broker *b, const struct queue *q
     struct queue_live live;
     if (s->queue_count <= QUEUES_ALL || q->topic != NULL || q->is_paused)
         return true;
-    if (q->subscription != NULL &&
-        (q->subscription->fields.is_behind || q->subscription->fields.missed > 0 ||
-         queue_dead_letters(s, q) > 0))
+    if (q->is_dedicated && queue_dead_letters(s, q) > 0)
         return true;
     for (enum rejection_reason reason = 0; reason < REJECTION_REASONS; reason++)
         if (q->totals.rejected[reason] > 0)
@@ -176,6 +161,52 @@ is_reported(const struct state *s, const struct broker *b, const struct queue *q
     broker_queue_live(b, q, &live);
     return (q->counts.messages | q->counts.saved_sessions | q->totals.received |
             q->totals.copy_received | q->totals.failed | live.tasks | live.polls) != 0;
+}
+
+static void
+collect_subscription(const struct state *s,
+                     const struct subscription *sub,
+                     struct metrics_subscription *to)
+{
+    struct slice topic = name_plain(slice_from_text(sub->topic->name));
+    memcpy(to->queue, sub->fields.queue.data, sub->fields.queue.size);
+    memcpy(to->topic, topic.data, topic.size);
+    to->lag = subscription_lag(sub);
+    to->paused = sub->fields.position.is_paused;
+    to->missed = sub->fields.position.missed;
+    to->queue_missing = sub->queue == NULL;
+    if (sub->queue == NULL)
+        return;
+    to->dead = queue_dead_letters(s, sub->queue);
+    to->replayed = sub->queue->totals.replayed;
+}
+
+/* Returns the number of subscriptions that get their own metrics, and stores them in `rows`
+ * unless it is NULL. The subscriptions that need attention come first. The other subscriptions of
+ * reported queues follow, up to a total of LIMIT_QUEUES. */
+static size_t
+collect_subscriptions(const struct state *s,
+                      const struct broker *b,
+                      struct metrics_subscription *rows)
+{
+    size_t count = 0;
+    for (int pass = 0; pass < 2; pass++) {
+        for (const struct tree_node *node = tree_first(&s->subscriptions);
+             node != NULL && count < LIMIT_QUEUES; node = tree_next(node)) {
+            const struct subscription *sub =
+                CONTAINER_OF(node, struct subscription, in_state);
+            bool needs_attention = sub->queue == NULL ||
+                                   sub->fields.position.is_behind ||
+                                   sub->fields.position.missed > 0;
+            if (pass == 0 ? !needs_attention
+                          : needs_attention || !is_reported(s, b, sub->queue))
+                continue;
+            if (rows != NULL)
+                collect_subscription(s, sub, &rows[count]);
+            count++;
+        }
+    }
+    return count;
 }
 
 /* Returns the number of (tenant, quota) pairs that have usage, a numeric limit or
@@ -254,16 +285,19 @@ metrics_collect(struct node *n)
         to->failing = outage_cause(&n->diagnostics.monitor, q);
         if (q->topic != NULL)
             collect_topic(q->topic, to);
-        if (q->subscription != NULL)
-            collect_subscription(s, q->subscription, to);
     }
+    m->subscription_count = collect_subscriptions(s, b, NULL);
+    m->subscriptions = mem_calloc(m->subscription_count, sizeof *m->subscriptions);
+    (void)collect_subscriptions(s, b, m->subscriptions);
     return m;
 }
 
 void
 metrics_free(struct metrics *m)
 {
-    if (m != NULL)
-        mem_free(m->quotas);
+    if (m == NULL)
+        return;
+    mem_free(m->quotas);
+    mem_free(m->subscriptions);
     mem_free(m);
 }

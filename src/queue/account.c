@@ -7,6 +7,7 @@
 #include "queue/dedup.h"
 #include "queue/digest.h"
 #include "queue/producer.h"
+#include "queue/subscription.h"
 #include "queue/tenant.h"
 #include "queue/topic.h"
 
@@ -235,6 +236,10 @@ recount_queue(struct accounts *all, const struct queue *q)
         return;
     for (uint32_t i = q->topic->first; i < q->topic->count; i++)
         charges_apply(all, q->topic->segments[i].charges, ACCOUNT_ARCHIVE, 1);
+    for (uint32_t i = 0; i < q->topic->subscription_count; i++) {
+        const struct subscription_fields *fields = &q->topic->subscriptions[i]->fields;
+        account_add(all, fields->account, ACCOUNT_SUBSCRIPTIONS, fields->cost_bytes);
+    }
 }
 
 /* The data that copies of a topic message share (ACCOUNT_SHARED) stays charged while

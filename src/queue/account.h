@@ -35,7 +35,8 @@ enum account_counter {
      * been paged in. */
     ACCOUNT_BACKLOG,
     ACCOUNT_ARCHIVE,
-    ACCOUNT_METADATA, /* The tags and stored attributes of the tenant's queues. */
+    ACCOUNT_METADATA,      /* The tags and stored attributes of the tenant's queues. */
+    ACCOUNT_SUBSCRIPTIONS, /* The subscriptions with their filters. */
     ACCOUNT_COUNTERS
 };
 
@@ -116,7 +117,8 @@ account_memory_bytes(const struct account *a)
 {
     return a->bytes[ACCOUNT_MESSAGES] + a->bytes[ACCOUNT_SHARED] +
            a->bytes[ACCOUNT_DEDUPS] + a->bytes[ACCOUNT_PRODUCERS] +
-           a->bytes[ACCOUNT_WINDOWS] + a->bytes[ACCOUNT_METADATA];
+           a->bytes[ACCOUNT_WINDOWS] + a->bytes[ACCOUNT_METADATA] +
+           a->bytes[ACCOUNT_SUBSCRIPTIONS];
 }
 
 /* Returns everything that the account has in memory, in backlogs and in archives. */

@@ -13,6 +13,7 @@
 #include "queue/backlog_internal.h"
 #include "queue/index.h"
 #include "queue/stats_history.h"
+#include "queue/subscription.h"
 #include "queue/tenant.h"
 #include "queue/undo_records.h"
 
@@ -51,6 +52,7 @@ void
 queue_delete(struct state *s, struct queue *q)
 {
     queue_drop_volatile(s, q);
+    subscriptions_release(s, q);
     struct undo_record *undo = undo_log_add(s, UNDO_QUEUE_GONE);
     index_remove_queue(s, q);
     if (undo != NULL) {

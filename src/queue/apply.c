@@ -282,7 +282,23 @@ apply_in_queue(struct state *s,
         topic_trim(s, q, record->count);
         break;
     case RECORD_SUBSCRIPTION_SET:
-        subscription_set(s, q, &record->subscription);
+        (void)subscription_set(s, q, &record->subscription);
+        break;
+    case RECORD_SUBSCRIPTION_SEEK:
+        subscription_seek(s, subscription_find(q, record->subscription.queue),
+                          &record->subscription.position);
+        break;
+    case RECORD_SUBSCRIPTION_DELETE:
+        subscription_delete(s, subscription_find(q, record->subscription.queue));
+        break;
+    case RECORD_MATCHES:
+        topic_set_matches(q->topic, record->matches);
+        break;
+    case RECORD_DAILY_TASKS:
+        task_set_daily(s, q, &record->daily_tasks);
+        break;
+    case RECORD_QUEUE_DEDICATE:
+        queue_dedicate(q);
         break;
     case RECORD_FEED:
         subscription_feed(s, record, now_ms, NULL, NULL);
@@ -442,6 +458,20 @@ refers_to_session(enum record_type type)
            type == RECORD_SESSION_CLOSE || type == RECORD_SESSION_REATTACH;
 }
 
+/* Returns false if the record, whose queue is q, needs a subscription that does not exist. */
+static bool
+has_its_subscription(const struct state *s,
+                     const struct queue *q,
+                     const struct record *record)
+{
+    if (record->type == RECORD_FEED)
+        return subscription_find(state_queue(s, record->feed.topic),
+                                 slice_from_text(q->name)) != NULL;
+    return (record->type != RECORD_SUBSCRIPTION_SEEK &&
+            record->type != RECORD_SUBSCRIPTION_DELETE) ||
+           subscription_find(q, record->subscription.queue) != NULL;
+}
+
 const char *
 state_missing_dependency(const struct state *s, const struct record *record)
 {
@@ -453,6 +483,8 @@ state_missing_dependency(const struct state *s, const struct record *record)
         return "the record refers to an unknown queue";
     if (type >= RECORD_PAGE_OUT && type <= RECORD_SEGMENT_DROP)
         return backlog_mismatch(q, record);
+    if (!has_its_subscription(s, q, record))
+        return "the record refers to an unknown subscription";
     if (refers_to_session(type) &&
         queue_session_by_number(q, record->session.session) == NULL)
         return "the record refers to an unknown session";

@@ -273,7 +273,7 @@ backlog_stream_of(const struct message *m, bool is_keyed)
 bool
 backlog_stream_fits(const struct queue *q, const struct backlog_stream *stream)
 {
-    if (q->topic != NULL || q->subscription != NULL)
+    if (q->topic != NULL || q->is_dedicated)
         return false;
     return stream->kind == BACKLOG_DEAD ||
            (stream->kind == waiting_kind(q) &&
@@ -375,6 +375,19 @@ backlog_first_received_ms(const struct queue *q)
             first_ms = uuid7_ms(&g->min_id);
     }
     return first_ms;
+}
+
+bool
+backlog_may_contain(const struct queue *q, const struct uuid *id)
+{
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
+        const struct backlog_segment *g =
+            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        if (g->stream.kind != BACKLOG_DEAD && uuid_compare(&g->min_id, id) <= 0 &&
+            uuid_compare(id, &g->max_id) <= 0)
+            return true;
+    }
+    return false;
 }
 
 /* --- The dispatch rule --- */

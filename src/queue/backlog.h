@@ -226,6 +226,9 @@ uint64_t backlog_first_ready_ms(const struct queue *q);
  * Ignores dead letters. The result can be too early for a segment that is not sorted by
  * id. O(segments of the queue). */
 uint64_t backlog_first_received_ms(const struct queue *q);
+/* Returns false if no waiting message with this id is paged out. A result of true can be a false
+ * positive. O(segments of the queue). */
+bool backlog_may_contain(const struct queue *q, const struct uuid *id);
 
 /* --- The dispatch rule (backlog.c) --- */
 

@@ -17,7 +17,6 @@
 #include "queue/events.h"
 #include "queue/producer.h"
 #include "queue/stats_history.h"
-#include "queue/subscription.h"
 #include "queue/task.h"
 #include "queue/tenant.h"
 #include "queue/topic.h"
@@ -62,8 +61,8 @@ mix_login(uint64_t h, const struct login_secret *login)
 static uint64_t
 mix_queue(uint64_t h, const struct queue *q)
 {
-    h = digest_mix(h, (uint64_t)q->is_paused << 40 | (uint64_t)q->number << 8 |
-                          (uint64_t)q->tier);
+    h = digest_mix(h, (uint64_t)q->is_dedicated << 41 | (uint64_t)q->is_paused << 40 |
+                          (uint64_t)q->number << 8 | (uint64_t)q->tier);
     h = digest_mix_bytes(h, slice_from_text(q->name));
     h = digest_mix(h, q->created_ms);
     if (q->tenant->queue == 0)
@@ -82,8 +81,6 @@ mix_queue(uint64_t h, const struct queue *q)
     h = digest_tasks(h, q);
     if (q->topic != NULL)
         h = digest_topic(h, q->topic);
-    if (q->subscription != NULL)
-        h = digest_subscription(h, q->subscription);
     h = digest_mix(h, q->next_session);
     h = digest_mix(h, q->session_order.count);
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;

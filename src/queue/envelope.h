@@ -83,4 +83,36 @@ envelope_of(const struct blob *body, const struct message_fields *f)
         slice_of(body->data + body->size - f->envelope_size, f->envelope_size));
 }
 
+/* The bytes of a subscription's id from this offset on are its mask. The mask consists of five
+ * random bytes and the big-endian number slot + 1 (queue/topic_fields.h), and determines the rest
+ * of the id.
+ *
+ * A copy of a message that needs an id of its own gets the publish id XOR the mask. That changes
+ * only random bits, so the copy's id sorts like the publish id. The slot makes the ids of all
+ * copies of one message distinct. */
+#define SUBSCRIPTION_MASK_AT 9
+
+/* Returns the subscription id whose mask is that of `mask`. It is formatted as a version 4 UUID. */
+static inline struct uuid
+subscription_id_from_mask(struct uuid mask)
+{
+    struct uuid id = mask;
+    uint64_t bits = get_u64(mask.b + 8) >> 8;
+    put_u64(id.b, (bits ^ bits >> 29) * UINT64_C(0x9e3779b97f4a7c15));
+    id.b[6] = (uint8_t)(0x40 | (id.b[6] & 0x0f));
+    id.b[8] = (uint8_t)(0x80 | (id.b[7] & 0x3f));
+    return id;
+}
+
+/* Returns the id of the subscription that delivered a message with FORM_SNS, given the message's
+ * envelope and its id in the queue. */
+static inline struct uuid
+envelope_subscription_id(const struct envelope *envelope, const struct uuid *message_id)
+{
+    struct uuid mask = *message_id;
+    for (int i = SUBSCRIPTION_MASK_AT; i < UUID_SIZE; i++)
+        mask.b[i] ^= envelope->publish_id.b[i];
+    return subscription_id_from_mask(mask);
+}
+
 #endif

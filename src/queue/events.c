@@ -6,7 +6,6 @@
 #include "base/mem.h"
 #include "queue/digest.h"
 #include "queue/record_check.h"
-#include "queue/subscription.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -339,10 +338,10 @@ settle_notified(struct state *s, const struct record_event *fields)
         struct notified *notified = touch_notified(s, q);
         notified->dead_ms = fields->at_ms;
         notified->dead_since = 0;
-    } else if (q != NULL && fields->action == EVENT_MISSED && q->subscription != NULL) {
+    } else if (q != NULL && fields->action == EVENT_MISSED) {
         struct notified *notified = touch_notified(s, q);
         notified->missed_ms = fields->at_ms;
-        notified->missed = q->subscription->fields.missed;
+        notified->missed_since = 0;
     }
 }
 
@@ -369,6 +368,12 @@ void
 events_count_dead_letter(struct state *s, struct queue *q)
 {
     touch_notified(s, q)->dead_since++;
+}
+
+void
+events_count_missed(struct state *s, struct queue *q, uint64_t count)
+{
+    touch_notified(s, q)->missed_since += count;
 }
 
 void
@@ -434,7 +439,7 @@ snapshot_event_get(struct state *s, struct reader *r)
 static bool
 is_zero(const struct notified *n)
 {
-    return (n->dead_ms | n->dead_since | n->missed_ms | n->missed) == 0;
+    return (n->dead_ms | n->dead_since | n->missed_ms | n->missed_since) == 0;
 }
 
 bool
@@ -445,7 +450,7 @@ snapshot_notified_put(struct bytes *out, const struct notified *notified)
     bytes_put_u64(out, notified->dead_ms);
     bytes_put_u64(out, notified->dead_since);
     bytes_put_u64(out, notified->missed_ms);
-    bytes_put_u64(out, notified->missed);
+    bytes_put_u64(out, notified->missed_since);
     return true;
 }
 
@@ -457,7 +462,7 @@ snapshot_notified_get(struct queue *q, struct reader *r)
     q->notified.dead_ms = read_u64(r);
     q->notified.dead_since = read_u64(r);
     q->notified.missed_ms = read_u64(r);
-    q->notified.missed = read_u64(r);
+    q->notified.missed_since = read_u64(r);
     bool are_times = (q->notified.dead_ms | q->notified.missed_ms) < RECORD_TIME_LIMIT;
     return reader_done(r) && are_times ? ST_OK : ST_CORRUPT;
 }
@@ -469,7 +474,7 @@ digest_events(uint64_t h, const struct state *s)
         const struct notified *notified =
             &CONTAINER_OF(node, struct queue, in_state)->notified;
         h = digest_mix(digest_mix(h, notified->dead_ms), notified->dead_since);
-        h = digest_mix(digest_mix(h, notified->missed_ms), notified->missed);
+        h = digest_mix(digest_mix(h, notified->missed_ms), notified->missed_since);
     }
     return digest_mix(h, s->events->digest);
 }

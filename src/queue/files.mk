@@ -51,7 +51,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/state_check.c \
 	src/queue/stats_history.c src/queue/stats_history.h \
 	src/queue/stored_message.c src/queue/stored_message.h \
-	src/queue/subscription.c src/queue/subscription.h \
+	src/queue/subscription.c src/queue/subscription_copy.c src/queue/subscription.h \
 	src/queue/task.c src/queue/task.h \
 	src/queue/tenant.c src/queue/tenant.h \
 	src/queue/topic.c src/queue/topic.h \

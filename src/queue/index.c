@@ -45,19 +45,19 @@ message_waiting_position(const struct message *m, uint64_t order, uint64_t ready
 }
 
 static void
-count_in_subscription(const struct subscription *sub, const struct message *m)
+count_dedicated(const struct queue *q, const struct message *m)
 {
     struct shared_body *share = share_of(m);
-    bool is_first = share == NULL || share->subscription_count++ == 0;
-    *sub->all_bytes += message_cost_bytes(m) - (is_first ? 0 : m->body->size);
+    bool is_first = share == NULL || share->dedicated_count++ == 0;
+    *q->dedicated_bytes += message_cost_bytes(m) - (is_first ? 0 : m->body->size);
 }
 
 static void
-uncount_in_subscription(const struct subscription *sub, const struct message *m)
+uncount_dedicated(const struct queue *q, const struct message *m)
 {
     struct shared_body *share = share_of(m);
-    bool is_last = share == NULL || --share->subscription_count == 0;
-    *sub->all_bytes -= message_cost_bytes(m) - (is_last ? 0 : m->body->size);
+    bool is_last = share == NULL || --share->dedicated_count == 0;
+    *q->dedicated_bytes -= message_cost_bytes(m) - (is_last ? 0 : m->body->size);
 }
 
 /* Adds the message to the counters if sign is 1. If sign is UINT64_MAX, the unsigned arithmetic
@@ -82,16 +82,16 @@ add_counts(struct queue *q, const struct message *m, uint64_t sign)
 static void
 count_message(struct queue *q, const struct message *m)
 {
-    if (q->subscription != NULL)
-        count_in_subscription(q->subscription, m);
+    if (q->is_dedicated)
+        count_dedicated(q, m);
     add_counts(q, m, 1);
 }
 
 static void
 uncount_message(struct queue *q, const struct message *m)
 {
-    if (q->subscription != NULL)
-        uncount_in_subscription(q->subscription, m);
+    if (q->is_dedicated)
+        uncount_dedicated(q, m);
     add_counts(q, m, UINT64_MAX);
 }
 
@@ -410,13 +410,6 @@ queue_new(uint32_t number)
 }
 
 void
-index_add_subscription(struct subscription *sub)
-{
-    list_push_back(&sub->topic->topic->subscriptions, &sub->in_topic);
-    sub->topic->topic->subscription_count++;
-}
-
-void
 index_add_queue(struct state *s, struct queue *q)
 {
     struct list_node *after = s->queues.head.prev;
@@ -431,8 +424,8 @@ index_add_queue(struct state *s, struct queue *q)
     q->is_deleted = false;
     q->accounts = &s->accounts;
     q->all_bytes = &s->messages_bytes;
-    if (q->subscription != NULL)
-        index_add_subscription(q->subscription);
+    q->dedicated_bytes = &s->dedicated_bytes;
+    subscriptions_connect(s, q, true);
     s->messages_bytes += queue_resident_bytes(q) - q->counts.shared_bytes;
     s->backlog_segments += q->segments.count;
     s->backlog_bytes += q->counts.segment_bytes;
@@ -449,8 +442,7 @@ void
 index_remove_queue(struct state *s, struct queue *q)
 {
     assert(!q->is_deleted && q->pins > 0);
-    assert((q->topic == NULL || q->topic->subscription_count == 0) &&
-           "the record deletes a topic that has subscriptions");
+    assert((q->topic == NULL || q->topic->subscription_count == 0));
     list_remove(&q->in_state);
     map_remove(&s->by_name, &q->in_by_name);
     map_remove(&s->by_number, &q->in_by_number);
@@ -460,10 +452,7 @@ index_remove_queue(struct state *s, struct queue *q)
     raise_max_id(&s->max_untracked_id, &q->max_moved_id);
     s->queue_count--;
     q->tenant->usage[QUOTA_QUEUES]--;
-    if (q->subscription != NULL) {
-        list_remove(&q->subscription->in_topic);
-        q->subscription->topic->topic->subscription_count--;
-    }
+    subscriptions_connect(s, q, false);
     s->messages_bytes -= queue_resident_bytes(q) - q->counts.shared_bytes;
     s->backlog_segments -= q->segments.count;
     s->backlog_bytes -= q->counts.segment_bytes;
@@ -498,8 +487,8 @@ free_messages(struct state *s, struct tree *ids)
     while (chain != NULL) {
         struct message *m = CONTAINER_OF(chain, struct message, in_by_id);
         chain = chain->next;
-        if (m->queue->subscription != NULL)
-            uncount_in_subscription(m->queue->subscription, m);
+        if (m->queue->is_dedicated)
+            uncount_dedicated(m->queue, m);
         account_add(&s->accounts, m->fields.account, ACCOUNT_MESSAGES,
                     message_shared_bytes(m) - message_cost_bytes(m));
         m->state = MESSAGE_NONE;
@@ -534,7 +523,6 @@ queue_unpin(struct state *s, struct queue *q)
     mem_free(q->tasks);
     blob_put(metadata_swap(s, q, NULL));
     topic_free(s, q->topic);
-    mem_free(q->subscription);
     map_fini(&q->by_id);
     map_fini(&q->by_session);
     map_fini(&q->by_prev);

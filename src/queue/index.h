@@ -141,8 +141,6 @@ void index_add_queue(struct state *s, struct queue *q);
 /* Removes a queue from the state and passes the state's reference (pin) to the caller.
  * A topic must have no subscriptions. */
 void index_remove_queue(struct state *s, struct queue *q);
-/* Adds a subscription to its topic's list. */
-void index_add_subscription(struct subscription *sub);
 /* Changes a setting and updates the indexes that depend on it. */
 void index_set_setting(struct queue *q, enum setting_id id, uint64_t value);
 /* Releases a reference to a queue. Releasing the last one frees the queue and its

@@ -19,7 +19,6 @@ struct message_key_group;
 struct keys;
 struct task_list;
 struct tenant;
-struct subscription;
 struct topic;
 struct msg_history;
 
@@ -45,7 +44,7 @@ struct delivery_info {
     uint32_t deliveries_before;
     /* When the message's retention period last restarted, in seconds (rounded up) after
      * the message was accepted. 0 if it never restarted. It restarts when the message
-     * is redriven, is replayed or moves to a subscription's dead-letter queue. */
+     * is redriven, is replayed or moves to a dedicated queue's dead-letter queue. */
     uint32_t renewed_secs;
     /* The number of failed deliveries that count towards max-retries, up to
      * LIMIT_RETRIES. It restarts at 0 in a dead-letter queue and after a redrive. */
@@ -241,12 +240,10 @@ struct queue_totals {
 struct notified {
     uint64_t dead_ms;    /* The time of the last notification about dead letters. */
     uint64_t dead_since; /* The number of new dead letters since dead_ms. */
-    /* The time of the last notification that this subscription missed messages, because
-     * they were trimmed from the archive before it read them. */
+    /* The time of the last notification that the queue's subscriptions missed messages,
+     * because those were trimmed from an archive before they were read. */
     uint64_t missed_ms;
-    /* The subscription's count of missed messages (subscription_fields.missed) at the
-     * time missed_ms. */
-    uint64_t missed;
+    uint64_t missed_since; /* The number of such messages since missed_ms. */
 };
 
 struct queue {
@@ -297,8 +294,13 @@ struct queue {
     /* The running and recent redrives, moves and replays (queue/task.h). May be
      * NULL. */
     struct task_list *tasks;
-    struct topic *topic;               /* NULL unless this is a topic. */
-    struct subscription *subscription; /* NULL unless this is a subscription. */
+    struct topic *topic; /* NULL unless this is a topic. */
+    /* The number of subscriptions that deliver to this queue (queue/subscription.h). */
+    uint32_t subscription_count;
+    /* True if this is a dedicated queue, which was created together with a subscription and
+     * its own dead-letter queue NAME.dlq (queue/subscription.h). It never changes. */
+    bool is_dedicated;
+    struct daily_tasks daily_tasks;
     /* The next value for message.order, which breaks ties in the delivery order. It
      * exceeds every value that this queue has used. */
     uint64_t next_order;
@@ -310,6 +312,7 @@ struct queue {
     struct notified notified;
     /* Points to the total message memory of all queues, state->messages_bytes. */
     uint64_t *all_bytes;
+    uint64_t *dedicated_bytes;  /* Points to state->dedicated_bytes. */
     struct accounts *accounts;  /* Points to state->accounts. */
     struct queue_totals totals; /* The counters for metrics. Leader only. */
     struct stats_history *stats;

@@ -73,6 +73,11 @@ record_type_name(enum record_type type)
         [RECORD_PRODUCER_DELETE] = "producer-delete",
         [RECORD_QUEUE_PAUSE] = "queue-pause",
         [RECORD_METADATA_SET] = "metadata-set",
+        [RECORD_SUBSCRIPTION_SEEK] = "subscription-seek",
+        [RECORD_SUBSCRIPTION_DELETE] = "subscription-delete",
+        [RECORD_MATCHES] = "matches",
+        [RECORD_DAILY_TASKS] = "daily-tasks",
+        [RECORD_QUEUE_DEDICATE] = "queue-dedicate",
     };
     return type < RECORD_TYPE_COUNT && names[type] != NULL ? names[type] : "unknown";
 }
@@ -268,6 +273,7 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_NOOP:
     case RECORD_QUEUE_DELETE:
     case RECORD_TOPIC_CREATE:
+    case RECORD_QUEUE_DEDICATE:
         break;
     case RECORD_EPOCH:
         bytes_put_u64(out, record->leader);
@@ -358,9 +364,18 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         bytes_put_slice(out, record->step.moves);
         break;
     case RECORD_SUBSCRIPTION_SET:
-        subscription_encode(out, &record->subscription);
+    case RECORD_SUBSCRIPTION_SEEK:
+    case RECORD_SUBSCRIPTION_DELETE:
+        subscription_encode(out, record->type, &record->subscription);
+        break;
+    case RECORD_MATCHES:
+        bytes_put_slice(out, record->matches);
+        break;
+    case RECORD_DAILY_TASKS:
+        task_daily_encode(out, &record->daily_tasks);
         break;
     case RECORD_FEED:
+        bytes_put_u32(out, record->feed.topic);
         bytes_put(out, record->feed.task.b, UUID_SIZE);
         cursor_encode(out, record->feed.cursor);
         bytes_put_u64(out, record->feed.order);
@@ -672,6 +687,7 @@ topic_read_message(struct slice *bytes, struct record_publish *ret_publish)
 static void
 get_feed(struct reader *r, struct record_feed *feed)
 {
+    feed->topic = read_u32(r);
     read_id(r, &feed->task);
     feed->cursor = cursor_decode(r);
     feed->order = read_u64(r);
@@ -703,6 +719,7 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_NOOP:
     case RECORD_QUEUE_DELETE:
     case RECORD_TOPIC_CREATE:
+    case RECORD_QUEUE_DEDICATE:
         return ST_OK;
     case RECORD_EPOCH:
         record->leader = read_u64(r);
@@ -789,7 +806,15 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         record->step.moves = read_slice(r, reader_left(r));
         return ST_OK;
     case RECORD_SUBSCRIPTION_SET:
-        subscription_decode(r, &record->subscription);
+    case RECORD_SUBSCRIPTION_SEEK:
+    case RECORD_SUBSCRIPTION_DELETE:
+        subscription_decode(r, record->type, &record->subscription);
+        return ST_OK;
+    case RECORD_MATCHES:
+        record->matches = read_slice(r, reader_left(r));
+        return ST_OK;
+    case RECORD_DAILY_TASKS:
+        task_daily_decode(r, &record->daily_tasks);
         return ST_OK;
     case RECORD_FEED:
         get_feed(r, &record->feed);

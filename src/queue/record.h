@@ -59,6 +59,8 @@ struct record {
         struct record_task_step step;
         struct subscription_fields subscription;
         struct record_feed feed;
+        struct slice matches; /* For MATCHES, a bitmap of 1 to MATCHES_BYTES bytes. */
+        struct daily_tasks daily_tasks;
         struct record_page_out page_out;
         struct record_page_in page_in;
         struct slice segments; /* For SEGMENT_DROP, the segment ids of 8 bytes each. */

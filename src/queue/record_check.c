@@ -3,6 +3,7 @@
  * sizes also guarantee that each size fits the field that encodes it. */
 #include "queue/record_check.h"
 
+#include "base/topic_name.h"
 #include "queue/backlog_internal.h"
 #include "queue/bulk.h"
 #include "queue/envelope.h"
@@ -50,10 +51,21 @@ bool
 record_envelope_is_valid(struct slice envelope, const struct message_fields *fields)
 {
     if (envelope.size == 0)
-        return true;
+        return fields->form == FORM_NATIVE;
     struct envelope read = envelope_read(envelope);
     return read.sequence > 0 && labels_are_valid(&read.labels) &&
-           fields->durability > 0;
+           fields->durability > 0 && read.topic.size <= TOPIC_NAME_BYTES &&
+           (read.topic.size > 0 || fields->form != FORM_SNS);
+}
+
+/* Returns true if the envelope of a PUBLISH record has no origin and the message has
+ * FORM_NATIVE. Only the copies of a topic message can have an origin or another form. */
+static bool
+is_original(const struct record_publish *publish)
+{
+    return publish->fields.form == FORM_NATIVE &&
+           (publish->envelope.data[ENVELOPE_HEADER_BYTES - 1] & ENVELOPE_HAS_ORIGIN) ==
+               0;
 }
 
 bool
@@ -68,7 +80,8 @@ record_publish_is_valid(const struct record_publish *publish)
            (publish->producer.seq == 0 ||
             producer_sequence_is_valid(&publish->producer, f)) &&
            (publish->envelope.size > 0 || !publish->location.is_archived) &&
-           record_envelope_is_valid(publish->envelope, f);
+           record_envelope_is_valid(publish->envelope, f) &&
+           (publish->envelope.size == 0 || is_original(publish));
 }
 
 bool
@@ -119,11 +132,43 @@ record_task_is_valid(const struct queue_task *task)
            (!task_is_replay(task->kind) || is_cursor(task->cursor));
 }
 
-bool
-record_subscription_is_valid(const struct subscription_fields *fields)
+static bool
+is_queue_name(struct slice name)
 {
-    return (fields->is_behind || !fields->is_paused) && is_cursor(fields->cursor) &&
-           filter_is_valid(&fields->filter);
+    return name.size > 0 && name.size <= LIMIT_QUEUE_NAME_BYTES &&
+           memchr(name.data, '\0', name.size) == NULL;
+}
+
+/* The text of a filter is not checked here, because only the leader interprets it. */
+static bool
+options_are_valid(const struct subscription_options *options)
+{
+    return options->form < FORM_COUNT && options->language < FILTER_LANGUAGE_COUNT &&
+           options->filter.size <=
+               (options->language == FILTER_NONE ? 0 : FILTER_TEXT_BYTES) &&
+           (options->fallback.size == 0 || is_queue_name(options->fallback)) &&
+           options->notes.size <= LIMIT_SUBSCRIPTION_NOTES_BYTES;
+}
+
+bool
+record_subscription_is_valid(enum record_type type,
+                             const struct subscription_fields *fields)
+{
+    const struct subscription_position *position = &fields->position;
+    if (!is_queue_name(fields->queue))
+        return false;
+    if (type == RECORD_SUBSCRIPTION_DELETE)
+        return true;
+    if ((position->is_paused && !position->is_behind) || !is_cursor(position->cursor))
+        return false;
+    return type == RECORD_SUBSCRIPTION_SEEK ||
+           (fields->slot < LIMIT_SUBSCRIPTIONS &&
+            (fields->id.b[UUID_SIZE - 2] << 8 | fields->id.b[UUID_SIZE - 1]) ==
+                fields->slot + 1 &&
+            fields->account <= ACCOUNT_ID_MAX &&
+            fields->cost_bytes <= LIMIT_SUBSCRIPTIONS_BYTES &&
+            (fields->owner.size == 0 || record_is_access_id(fields->owner)) &&
+            options_are_valid(&fields->options));
 }
 
 static bool
@@ -238,6 +283,7 @@ fields_are_valid(const struct record *record)
     case RECORD_LOGGED_REPLIES:
     case RECORD_QUEUE_DELETE:
     case RECORD_TOPIC_CREATE:
+    case RECORD_QUEUE_DEDICATE:
     case RECORD_ACK:
     case RECORD_DELETE:
     case RECORD_DLQ_DELETE:
@@ -301,7 +347,13 @@ fields_are_valid(const struct record *record)
     case RECORD_TASK_STEP:
         return step_is_valid(&record->step);
     case RECORD_SUBSCRIPTION_SET:
-        return record_subscription_is_valid(&record->subscription);
+    case RECORD_SUBSCRIPTION_SEEK:
+    case RECORD_SUBSCRIPTION_DELETE:
+        return record_subscription_is_valid(record->type, &record->subscription);
+    case RECORD_MATCHES:
+        return record->matches.size > 0 && record->matches.size <= MATCHES_BYTES;
+    case RECORD_DAILY_TASKS:
+        return record->daily_tasks.day > 0;
     case RECORD_FEED:
         return feed_is_valid(&record->feed);
     case RECORD_PAGE_OUT:

@@ -62,12 +62,10 @@ enum record_type {
     RECORD_TASK_STEP = 44,
     /* Turns a queue that the same log entry created into a topic. */
     RECORD_TOPIC_CREATE = 45,
-    RECORD_TOPIC_TRIM = 46, /* Drops the oldest archive segments. */
-    /* Turns a queue that the same log entry created into a subscription, or changes a
-     * subscription. */
-    RECORD_SUBSCRIPTION_SET = 47,
-    RECORD_FEED = 48,  /* Adds archived messages to a subscription. */
-    RECORD_EVENT = 50, /* Adds an audit event or a notification. */
+    RECORD_TOPIC_TRIM = 46,       /* Drops the oldest archive segments. */
+    RECORD_SUBSCRIPTION_SET = 47, /* Creates or replaces a subscription. */
+    RECORD_FEED = 48,             /* Adds archived messages to a subscription. */
+    RECORD_EVENT = 50,            /* Adds an audit event or a notification. */
     /* Carries replies to client requests, so that they survive a leader change
      * (broker/reply_log.h). Does not change the state. */
     RECORD_LOGGED_REPLIES = 51,
@@ -81,7 +79,15 @@ enum record_type {
     RECORD_PRODUCER_SET = 56, /* Creates or updates a producer (queue/producer.h). */
     RECORD_PRODUCER_DELETE = 57,
     RECORD_QUEUE_PAUSE = 59, /* Pauses or resumes the delivery of a queue's messages. */
+    RECORD_SUBSCRIPTION_SEEK = 60, /* Changes a subscription's position. */
+    RECORD_SUBSCRIPTION_DELETE = 61,
+    /* Lists the subscriptions whose filters match the next PUBLISH record of a topic. */
+    RECORD_MATCHES = 62,
+    /* Counts a replay or redrive towards a queue's daily limits. */
+    RECORD_DAILY_TASKS = 63,
     RECORD_METADATA_SET = 64, /* Replaces a queue's tags and stored attributes. */
+    /* Turns a queue that the same log entry created into a dedicated queue. */
+    RECORD_QUEUE_DEDICATE = 68,
     RECORD_TYPE_COUNT
 };
 
@@ -256,11 +262,11 @@ struct record_bulk {
 };
 
 enum task_kind {
-    /* Requeues the queue's dead letters. For a subscription, they are in the separate
+    /* Requeues the queue's dead letters. For a dedicated queue, they are in the separate
      * queue NAME.dlq. */
     TASK_REDRIVE,
     TASK_MOVE, /* Moves waiting messages to another queue. */
-    /* Only for subscriptions: */
+    /* Only for queues that have a subscription: */
     TASK_REPLAY, /* Delivers archived messages again. */
     /* Counts the messages that a replay would deliver, without delivering them. */
     TASK_DRY_REPLAY,
@@ -300,6 +306,7 @@ struct queue_task {
     /* For a replay, messages that were accepted before this time are skipped. */
     uint64_t from_ms;
     struct cursor cursor; /* For a replay, the progress in the archive. */
+    uint32_t topic; /* For a replay, the queue number of the topic. Otherwise 0. */
     /* `reasons` and `key` select messages by dead-letter reason and message key, as in
      * struct record_bulk. */
     uint8_t reasons;

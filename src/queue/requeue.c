@@ -220,9 +220,9 @@ message_dead_letter(struct state *s,
     bool is_discarded = reason != DEAD_MOVED && reason != DEAD_DAMAGED &&
                         q->settings[policy] == POLICY_DISCARD;
     /* The dead-letter queue can already have a message with this id, but only if it is
-     * a topic message. If that copy came from this subscription, this message is a
+     * a topic message. If that copy came from this queue, this message is a
      * replay that has failed again, and it is removed. If the copy came from another
-     * subscription, this message becomes a dead letter in its own queue. */
+     * queue, this message becomes a dead letter in its own queue. */
     const struct message *copy = to == NULL ? NULL : queue_message(to, &m->id);
     bool is_dead_already = copy != NULL && copy->delivery.source_queue == q->number;
     if (m->fields.durability == 0 || is_dead_already || is_discarded) {
@@ -233,10 +233,9 @@ message_dead_letter(struct state *s,
     if (how->dead_letter_cb != NULL)
         how->dead_letter_cb(how->ctx, q);
     /* A dead letter that stays in its own queue counts towards that queue's limits. A
-     * subscription's dead letters always move, because the subscription stops accepting
+     * dedicated queue's dead letters always move, because its subscriptions stop adding
      * messages while its dead-letter queue is full (broker/backfill.c). */
-    if (to != NULL && q->subscription == NULL &&
-        queue_is_full_for(to, message_cost_bytes(m)))
+    if (to != NULL && !q->is_dedicated && queue_is_full_for(to, message_cost_bytes(m)))
         to = NULL;
     if (to == NULL || copy != NULL || reason == DEAD_DAMAGED) {
         message_to_dlq(s, m, reason, how->now_ms);
@@ -250,9 +249,9 @@ message_dead_letter(struct state *s,
     position.delivery.deliveries_before = m->deliveries;
     position.delivery.retries = 0;
     position.delivery.shared_losses = position.delivery.solo_losses = 0;
-    /* Only a subscription's dead letter starts a new retention period. For other queues
+    /* Only a dedicated queue's dead letter starts a new retention period. For other queues
      * the period continues, as in SQS. */
-    if (q->subscription != NULL)
+    if (q->is_dedicated)
         position_renew(&position, &m->fields, how->now_ms);
     struct msg_history_event event = {how->now_ms, message_consumer(m),
                                       msg_history_kind_of_reason(reason)};

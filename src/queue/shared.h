@@ -19,15 +19,15 @@ struct shared_body {
     /* The number of messages that use the blob, including messages that only the undo
      * log retains. */
     uint32_t message_count;
-    /* The part of message_count that is in subscriptions. It excludes the messages in
+    /* The part of message_count that is in dedicated queues. It excludes the messages in
      * dead-letter queues and in the undo log. */
-    uint32_t subscription_count;
+    uint32_t dedicated_count;
     /* The generation number of the last snapshot that wrote the blob. */
     uint32_t snapshot_generation;
-    /* The number of the queue with whose copy of the message the last snapshot wrote
-     * the blob. The snapshot's other copies refer to that queue instead of repeating
-     * the data. */
+    /* The queue number and id of the copy with which the last snapshot wrote the blob. The
+     * snapshot's other copies refer to that copy instead of repeating the data. */
     uint32_t snapshot_queue;
+    struct uuid snapshot_id;
 };
 
 static inline size_t

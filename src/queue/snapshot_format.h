@@ -37,11 +37,11 @@ enum snapshot_frame {
     SNAPSHOT_DEDUP = 11,
     SNAPSHOT_TASK = 12,
     /* TOPIC, SEGMENT and SUBSCRIPTION frames directly follow the frame of their
-     * queue. */
+     * topic. */
     SNAPSHOT_TOPIC = 13,
     SNAPSHOT_SEGMENT = 14,
     SNAPSHOT_SUBSCRIPTION = 15,
-    /* A subscription's copy of a topic message, which shares its fields and blob with a
+    /* A subscription's copy of a topic message, which shares most fields and its blob with a
      * copy earlier in the snapshot. */
     SNAPSHOT_COPY = 16,
     /* An audit event or a notification. These frames follow the access keys. */
@@ -55,6 +55,8 @@ enum snapshot_frame {
     /* Contains the number that the next access key to be created will get. This frame
      * precedes the access keys, and is omitted if no access key has ever existed. */
     SNAPSHOT_NEXT_KEY = 22,
+    SNAPSHOT_DEDICATED = 24,   /* Marks the preceding queue as a dedicated queue. */
+    SNAPSHOT_DAILY_TASKS = 25, /* The daily counts of the preceding queue's tasks. */
     SNAPSHOT_METADATA = 26, /* The tags and stored attributes of the preceding queue. */
 };
 

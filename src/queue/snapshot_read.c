@@ -101,15 +101,35 @@ load_blob(struct state *s, const struct snapshot_message *in, struct message *m)
     return ST_OK;
 }
 
-/* Makes m, a subscription's copy of a topic message, share the fields and contents of
- * the already loaded copy in q. */
-static enum status
-share_blob(struct state *s, const struct queue *q, struct message *m)
+/* Reads the start of a SNAPSHOT_COPY frame. Returns the already loaded copy of the same topic
+ * message, or NULL if there is none. */
+static const struct message *
+read_first_copy(const struct state *s, struct reader *r, uint8_t *ret_form)
 {
-    const struct message *first = q == NULL ? NULL : queue_message(q, &m->id);
+    struct uuid id;
+    const struct queue *q = state_queue(s, read_u32(r));
+    read_copy(r, id.b, UUID_SIZE);
+    *ret_form = read_u8(r);
+    return q == NULL || r->bad ? NULL : queue_message(q, &id);
+}
+
+/* Makes m, a subscription's copy of a topic message, share the contents of the copy `first`,
+ * and all its fields except for the form and the delay. */
+static enum status
+share_blob(struct state *s,
+           const struct message *first,
+           uint8_t form,
+           struct message *m)
+{
     if (first == NULL || share_of(first) == NULL || first->is_damaged != m->is_damaged)
         return ST_CORRUPT;
-    m->fields = first->fields;
+    struct message_fields fields = first->fields;
+    fields.form = form;
+    fields.delay_secs = m->fields.delay_secs;
+    if (form >= FORM_COUNT ||
+        !record_envelope_is_valid(message_envelope(first), &fields))
+        return ST_CORRUPT;
+    m->fields = fields;
     message_hold_blob(s, m, blob_get(first->body));
     return ST_OK;
 }
@@ -122,10 +142,11 @@ snapshot_message_load(struct state *s,
 {
     struct snapshot_message in;
     struct message_position position = {0};
-    const struct queue *of_first = is_copy ? state_queue(s, read_u32(r)) : NULL;
+    uint8_t form = FORM_NATIVE;
+    const struct message *first = is_copy ? read_first_copy(s, r, &form) : NULL;
     enum status status = snapshot_message_get(r, m, &position, &in);
     if (status == ST_OK)
-        status = is_copy ? share_blob(s, of_first, m) : load_blob(s, &in, m);
+        status = is_copy ? share_blob(s, first, form, m) : load_blob(s, &in, m);
     if (status != ST_OK)
         return status;
     m->order = position.order;
@@ -404,6 +425,25 @@ load_previous_login(struct snapshot_loader *l, struct reader *r)
     return is_valid ? ST_OK : ST_CORRUPT;
 }
 
+static enum status
+load_dedicated(struct queue *q, const struct reader *r)
+{
+    if (!reader_done(r) || q == NULL || q->topic != NULL || q->is_dedicated ||
+        q->counts.messages > 0)
+        return ST_CORRUPT;
+    queue_dedicate(q);
+    return ST_OK;
+}
+
+static enum status
+load_daily_tasks(struct queue *q, struct reader *r)
+{
+    if (q == NULL || q->daily_tasks.day != 0)
+        return ST_CORRUPT;
+    task_daily_decode(r, &q->daily_tasks);
+    return reader_done(r) ? ST_OK : ST_CORRUPT;
+}
+
 static void
 reserve_ids(struct snapshot_loader *l, struct queue *q)
 {
@@ -476,6 +516,10 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return snapshot_segment_get(l->queue, &r);
     case SNAPSHOT_SUBSCRIPTION:
         return snapshot_subscription_get(l->state, l->queue, &r);
+    case SNAPSHOT_DEDICATED:
+        return load_dedicated(l->queue, &r);
+    case SNAPSHOT_DAILY_TASKS:
+        return load_daily_tasks(l->queue, &r);
     case SNAPSHOT_TRAILER:
         return load_trailer(l, &r);
     case SNAPSHOT_MSG_HISTORY:

@@ -132,7 +132,10 @@ write_complete_or_copy(struct snapshot *snapshot, const struct message *m)
         share->snapshot_generation == snapshot->state->snapshot_generation) {
         struct message bare = *m;
         bare.fields = message_fields_default();
+        bare.fields.delay_secs = m->fields.delay_secs;
         bytes_put_u32(&snapshot->scratch, share->snapshot_queue);
+        bytes_put(&snapshot->scratch, share->snapshot_id.b, UUID_SIZE);
+        bytes_put_u8(&snapshot->scratch, (uint8_t)m->fields.form);
         snapshot_message_put(&snapshot->scratch, &bare);
         write_frame(snapshot, SNAPSHOT_COPY, slice_of(NULL, 0));
         return;
@@ -140,6 +143,7 @@ write_complete_or_copy(struct snapshot *snapshot, const struct message *m)
     if (share != NULL) {
         share->snapshot_generation = snapshot->state->snapshot_generation;
         share->snapshot_queue = m->queue->number;
+        share->snapshot_id = m->id;
     }
     snapshot_message_put(&snapshot->scratch, m);
     write_frame(snapshot, SNAPSHOT_MESSAGE,
@@ -218,6 +222,10 @@ write_topic(struct snapshot *snapshot, const struct topic *t)
         snapshot_segment_put(&snapshot->scratch, &t->segments[i]);
         write_frame(snapshot, SNAPSHOT_SEGMENT, slice_of(NULL, 0));
     }
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        snapshot_subscription_put(&snapshot->scratch, t->subscriptions[i]);
+        write_frame(snapshot, SNAPSHOT_SUBSCRIPTION, slice_of(NULL, 0));
+    }
 }
 
 static void
@@ -243,9 +251,11 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
     snapshot->counts.queues++;
     if (q->topic != NULL)
         write_topic(snapshot, q->topic);
-    if (q->subscription != NULL) {
-        subscription_encode(b, &q->subscription->fields);
-        write_frame(snapshot, SNAPSHOT_SUBSCRIPTION, slice_of(NULL, 0));
+    if (q->is_dedicated)
+        write_frame(snapshot, SNAPSHOT_DEDICATED, slice_of(NULL, 0));
+    if (q->daily_tasks.day != 0) {
+        task_daily_encode(b, &q->daily_tasks);
+        write_frame(snapshot, SNAPSHOT_DAILY_TASKS, slice_of(NULL, 0));
     }
     if (q->metadata != NULL)
         write_frame(snapshot, SNAPSHOT_METADATA, blob_slice(q->metadata));

@@ -7,6 +7,7 @@
 #include "queue/events.h"
 #include "queue/format_version.h"
 #include "queue/index.h"
+#include "queue/subscription.h"
 #include "queue/tenant.h"
 #include "queue/undo.h"
 
@@ -20,6 +21,7 @@ state_new(void)
     map_init(&s->by_name);
     map_init(&s->by_number);
     tree_init(&s->names, queue_compare_names);
+    subscriptions_init(s);
     tenants_init(s);
     access_init(s);
     accounts_init(&s->accounts);
@@ -39,8 +41,7 @@ state_free(struct state *s)
         state_drop_volatile(s);
         undo_log_rollback(s);
     }
-    /* Free the newest queues first, so that subscriptions are freed before their
-     * topics. */
+    subscriptions_fini(s);
     while (!list_is_empty(&s->queues)) {
         struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
         index_remove_queue(s, q);

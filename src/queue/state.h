@@ -99,12 +99,15 @@ struct state {
     uint64_t shared_bytes;
     uint64_t backlog_segments; /* The number of segments of all queues. */
     uint64_t backlog_bytes;    /* The total size of those segments' files. */
-    /* The memory that the messages in subscriptions use. Shared data counts once. A deleted
-     * subscription counts until it is freed. */
-    uint64_t subscription_bytes;
-    uint64_t dedups;          /* The number of deduplication ids in all queues. */
-    uint64_t producers;       /* The number of producers in all queues. */
-    uint64_t producers_bytes; /* The memory accounted to those producers. */
+    /* The memory that the messages in dedicated queues use (queue/subscription.h). Shared data
+     * counts once. A deleted queue counts until it is freed. */
+    uint64_t dedicated_bytes;
+    /* All subscriptions, ordered by the name of their queue and then by their topic's number. */
+    struct tree subscriptions;
+    uint64_t subscriptions_bytes; /* The sum of the subscriptions' cost_bytes. */
+    uint64_t dedups;              /* The number of deduplication ids in all queues. */
+    uint64_t producers;           /* The number of producers in all queues. */
+    uint64_t producers_bytes;     /* The memory accounted to those producers. */
     /* The size of the metadata of all queues. A deleted queue counts until it is freed. */
     uint64_t metadata_bytes;
     uint32_t format_version; /* See queue/format_version.h. */

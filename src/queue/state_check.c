@@ -8,6 +8,7 @@
 #include "queue/leased.h"
 #include "queue/producer.h"
 #include "queue/stats_history.h"
+#include "queue/subscription.h"
 #include "queue/topic.h"
 #include "queue/waiting.h"
 
@@ -366,7 +367,9 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
         if (!check_queue(s, q, ret_fault))
             return false;
     }
-    const char *fault = accounts_find_fault(s);
+    const char *fault = subscriptions_find_fault(s);
+    if (fault == NULL)
+        fault = accounts_find_fault(s);
     if (fault != NULL)
         return fails(&walk, "%s", fault);
     return check_count(&walk, "queues", s->queue_count, count) &&

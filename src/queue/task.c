@@ -48,9 +48,8 @@ task_running(const struct queue *q, enum task_kind kind)
 const struct queue *
 task_source(const struct state *s, const struct queue *q, enum task_kind kind)
 {
-    const struct queue *dlq = kind == TASK_REDRIVE && q->subscription != NULL
-                                  ? queue_dead_target(s, q)
-                                  : NULL;
+    const struct queue *dlq =
+        kind == TASK_REDRIVE && q->is_dedicated ? queue_dead_target(s, q) : NULL;
     return dlq == NULL ? q : dlq;
 }
 
@@ -113,7 +112,6 @@ void
 task_set(struct state *s, struct queue *q, const struct queue_task *task)
 {
     const struct queue_task *old = task_by_id(q, &task->id);
-    assert(q->subscription != NULL || !task_is_replay(task->kind));
     assert((task->state != TASK_RUNNING || task_running(q, task->kind) == old) &&
            "the record starts a second task of the same kind");
     uint32_t count = count_tasks(q);
@@ -176,7 +174,36 @@ task_step(struct state *s,
     task_count(s, q, task, moved);
 }
 
+void
+task_set_daily(struct state *s, struct queue *q, const struct daily_tasks *counts)
+{
+    struct undo_record *undo = undo_log_add(s, UNDO_DAILY_TASKS);
+    if (undo != NULL) {
+        undo->daily_tasks.queue = q;
+        undo->daily_tasks.old = q->daily_tasks;
+    }
+    q->daily_tasks = *counts;
+}
+
 /* --- Encoding --- */
+
+void
+task_daily_encode(struct bytes *out, const struct daily_tasks *counts)
+{
+    bytes_put_u32(out, counts->day);
+    bytes_put_u32(out, counts->replays);
+    bytes_put_u32(out, counts->redrives);
+}
+
+void
+task_daily_decode(struct reader *r, struct daily_tasks *ret_counts)
+{
+    ret_counts->day = read_u32(r);
+    ret_counts->replays = read_u32(r);
+    ret_counts->redrives = read_u32(r);
+    if (ret_counts->day == 0)
+        r->bad = true;
+}
 
 void
 task_encode(struct bytes *out, const struct queue_task *task)
@@ -201,6 +228,7 @@ task_encode(struct bytes *out, const struct queue_task *task)
     if (task_is_replay(task->kind)) {
         bytes_put_u64(out, task->from_ms);
         cursor_encode(out, task->cursor);
+        bytes_put_u32(out, task->topic);
     }
     if (task->kind == TASK_REDRIVE) {
         bytes_put_u32(out, task->max);
@@ -237,6 +265,7 @@ task_decode(struct reader *r, struct queue_task *ret_task)
     if (task_is_replay(task.kind)) {
         task.from_ms = read_u64(r);
         task.cursor = cursor_decode(r);
+        task.topic = read_u32(r);
     }
     if (task.kind == TASK_REDRIVE) {
         task.max = read_u32(r);
@@ -266,9 +295,8 @@ snapshot_task_get(struct state *s, struct queue *q, struct reader *r)
 {
     struct queue_task task;
     task_decode(r, &task);
-    if (!reader_done(r) || q == NULL ||
-        (task_is_replay(task.kind) && q->subscription == NULL) ||
-        count_tasks(q) == TASKS_RETAINED || task_by_id(q, &task.id) != NULL ||
+    if (!reader_done(r) || q == NULL || count_tasks(q) == TASKS_RETAINED ||
+        task_by_id(q, &task.id) != NULL ||
         (task.state == TASK_RUNNING && task_running(q, task.kind) != NULL))
         return ST_CORRUPT;
     task_set(s, q, &task);
@@ -279,9 +307,10 @@ uint64_t
 digest_tasks(uint64_t h, const struct queue *q)
 {
     struct bytes all = {0};
-    if (q->tasks == NULL)
+    if (q->tasks == NULL && q->daily_tasks.day == 0)
         return h;
-    for (uint32_t i = 0; i < q->tasks->count; i++)
+    task_daily_encode(&all, &q->daily_tasks);
+    for (uint32_t i = 0; i < count_tasks(q); i++)
         task_encode(&all, &q->tasks->all[i]);
     return digest_mix_and_free(h, &all);
 }

@@ -48,7 +48,7 @@ task_is_replay(enum task_kind kind)
 }
 
 /* Returns the queue from which a task of q moves messages. This is NAME.dlq for the
- * redrive of a subscription, and q otherwise. */
+ * redrive of a dedicated queue, and q otherwise. */
 const struct queue *
 task_source(const struct state *s, const struct queue *q, enum task_kind kind);
 /* Returns true if the task selects m, which must be in the queue that task_source()
@@ -84,7 +84,16 @@ void task_count(struct state *s,
                 const struct queue_task *task,
                 uint32_t moved);
 
+/* Replaces the queue's counts of the replays and redrives of one day. */
+void task_set_daily(struct state *s, struct queue *q, const struct daily_tasks *counts);
+
 /* --- Encoding, as defined in man/holdfast-files.5 --- */
+
+/* Appends the daily counts in the encoding that records and snapshots share. */
+void task_daily_encode(struct bytes *out, const struct daily_tasks *counts);
+
+/* Decodes the daily counts. Sets r->bad if the input is malformed. */
+void task_daily_decode(struct reader *r, struct daily_tasks *ret_counts);
 
 /* Appends a task in the encoding that records and snapshots share. */
 void task_encode(struct bytes *out, const struct queue_task *task);

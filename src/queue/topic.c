@@ -7,11 +7,11 @@
 #include "queue/dedup.h"
 #include "queue/digest.h"
 #include "queue/producer.h"
-#include "queue/shared.h"
 #include "queue/subscription.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
+#include <string.h>
 
 #define HOUR_MS      3600000u
 /* A topic with a low archive size limit uses smaller segments, so that a full archive
@@ -104,11 +104,11 @@ void
 topic_create(struct state *s, struct queue *q)
 {
     assert(q->counts.messages == 0);
-    assert(q->topic == NULL && q->subscription == NULL &&
-           "the queue is already a topic or subscription");
+    assert(q->topic == NULL && !q->is_dedicated &&
+           "the queue is already a topic or a dedicated queue");
     s->has_had_topic = true;
     q->topic = mem_calloc(1, sizeof *q->topic);
-    list_init(&q->topic->subscriptions);
+    subscriptions_connect(s, q, false);
     q->topic->end.sequence = 1;
     q->topic->since_ms = q->topic->last_ms = q->created_ms;
 }
@@ -135,6 +135,7 @@ topic_free(struct state *s, struct topic *t)
     for (uint32_t i = 0; i < t->count; i++)
         mem_free(t->segments[i].charges);
     mem_free(t->segments);
+    mem_free(t->subscriptions);
     mem_free(t);
 }
 
@@ -186,6 +187,13 @@ add_to_manifest(struct state *s, struct topic *t, const struct record_publish *p
 }
 
 void
+topic_set_matches(struct topic *t, struct slice matches)
+{
+    assert(t != NULL && "the MATCHES record refers to a queue that is not a topic");
+    memcpy(t->matches, matches.data, matches.size);
+}
+
+void
 topic_publish(struct state *s,
               struct queue *q,
               const struct record_publish *publish,
@@ -206,23 +214,14 @@ topic_publish(struct state *s,
     else
         t->since_ms = t->last_ms + 1;
     t->end.sequence++;
-    if (topic_is_placeholder(publish))
-        return;
-    if (publish->dedup.size > 0)
-        dedup_add(s, q, publish);
-    if (publish->producer.seq != 0)
-        producer_add_publish(s, q, publish);
-
-    struct blob *blob = NULL;
-    LIST_FOREACH (node, &t->subscriptions) {
-        struct subscription *sub = CONTAINER_OF(node, struct subscription, in_topic);
-        if (!subscription_matches(sub, &envelope.labels))
-            continue;
-        blob = blob == NULL ? message_blob_new(publish, false) : blob_get(blob);
-        struct message *m = queue_publish(s, sub->queue, publish, blob);
-        if (waits_cb != NULL)
-            waits_cb(ctx, m);
+    if (!topic_is_placeholder(publish)) {
+        if (publish->dedup.size > 0)
+            dedup_add(s, q, publish);
+        if (publish->producer.seq != 0)
+            producer_add_publish(s, q, publish);
+        subscriptions_deliver(s, q, publish, waits_cb, ctx);
     }
+    memset(t->matches, 0, sizeof t->matches);
 }
 
 /* The corrupt body is the last part of the segment, and a CRC is linear. XORing the
@@ -319,8 +318,7 @@ snapshot_segment_put(struct bytes *out, const struct archive_segment *segment)
 enum status
 snapshot_topic_get(struct state *s, struct queue *q, struct reader *r)
 {
-    if (q == NULL || q->topic != NULL || q->subscription != NULL ||
-        q->counts.messages > 0)
+    if (q == NULL || q->topic != NULL || q->is_dedicated || q->counts.messages > 0)
         return ST_CORRUPT;
     topic_create(s, q);
     struct topic *t = q->topic;
@@ -364,5 +362,7 @@ digest_topic(uint64_t h, const struct topic *t)
     snapshot_topic_put(&all, t);
     for (uint32_t i = t->first; i < t->count; i++)
         snapshot_segment_put(&all, &t->segments[i]);
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        h = digest_subscription(h, t->subscriptions[i]);
     return digest_mix_and_free(h, &all);
 }

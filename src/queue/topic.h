@@ -2,8 +2,9 @@
  *
  * A topic is a struct queue without messages. It has a queue's name, credentials,
  * settings and deduplication ids. A publish to a topic is one PUBLISH record. Every
- * node copies the message to each subscription whose filter matches, unless that
- * subscription is paused or behind (queue/subscription.h).
+ * node copies the message to the queue of each subscription that is live and has no filter
+ * (queue/subscription.h). Only the leader evaluates filters. If any filter matches, a MATCHES
+ * record directly before the PUBLISH record lists the subscriptions with such a filter.
  *
  * The archive is a byte stream that consists of those PUBLISH records, exactly as they
  * appear in the log. A position is a byte offset in that stream. The stream is stored
@@ -24,6 +25,8 @@
  * beyond it. */
 #define ARCHIVE_SEGMENT_BYTES (16u << 20)
 
+struct subscription;
+
 struct archive_segment {
     /* Where the segment starts in the topic's archive. start.position also identifies
      * the segment. */
@@ -39,8 +42,13 @@ struct archive_segment {
 };
 
 struct topic {
-    struct list subscriptions; /* An unordered list of struct subscription. */
+    /* The subscriptions, ordered by the name of their queue. The topic owns them. */
+    struct subscription **subscriptions;
     uint32_t subscription_count;
+    uint32_t subscription_capacity;
+    /* The bitmap of a MATCHES record, until the PUBLISH record that follows it in the same log
+     * entry is applied. Otherwise all zero. */
+    uint8_t matches[MATCHES_BYTES];
     /* The archive position and sequence number that the next message will get. */
     struct cursor end;
     uint64_t last_ms; /* The acceptance time of the last message. It never decreases. */
@@ -103,6 +111,8 @@ bool entry_next_archived(struct entry_reader *r, struct archived_record *ret_rec
 
 /* Turns a newly created queue into a topic. */
 void topic_create(struct state *s, struct queue *q);
+/* Applies a MATCHES record. The caller must then call topic_publish(). */
+void topic_set_matches(struct topic *t, struct slice matches);
 /* Applies a publish to a topic. Updates the size and checksum of the last archive
  * segment in the manifest, and copies the message to the matching subscriptions.
  * publish->encoded must be set. Calls waits_cb, which may be NULL, for each copy. */
@@ -147,7 +157,7 @@ snapshot_topic_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
  * ST_CORRUPT if q is not a topic, or if the segment is invalid or not contiguous. */
 enum status snapshot_segment_get(struct queue *q, struct reader *r) MUST_USE;
 
-/* Mixes the topic and its manifest into the hash h and returns the result. */
+/* Mixes the topic, its manifest and its subscriptions into the hash h and returns the result. */
 uint64_t digest_topic(uint64_t h, const struct topic *t);
 
 #endif

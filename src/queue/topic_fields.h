@@ -15,17 +15,8 @@ struct cursor {
     uint64_t sequence;
 };
 
-/* Selects the messages that a subscription receives. An empty string matches all
- * messages. */
-struct filter {
-    /* The message kinds to accept, as a comma-separated list such as
-     * "article,video". */
-    char kinds[LIMIT_KINDS_BYTES + 1];
-    char prefix[LIMIT_PATH_BYTES + 1]; /* The subject prefix. */
-};
-
-struct subscription_fields {
-    uint32_t topic; /* The topic's queue number, which never changes. */
+/* How far a subscription has read its topic. */
+struct subscription_position {
     /* True if the subscription is paused. is_behind is then also true. */
     bool is_paused;
     /* True if the subscription gets its messages from the archive and ignores new
@@ -34,20 +25,63 @@ struct subscription_fields {
     struct cursor cursor; /* If is_behind, the next message to read. */
     /* If is_behind, messages accepted before this time are skipped. */
     uint64_t from_ms;
-    /* The number of topic messages that were trimmed from the archive before the
-     * subscription reached them, whether or not they match its filter. */
+    /* The number of messages that the subscription has lost. It includes the messages that
+     * were trimmed from the archive before the subscription reached them, whether or not they
+     * match its filter, and the matching messages for which there was no queue. */
     uint64_t missed;
-    /* The UTC day (since 1970) to which the `replays` and `redrives` counts apply. They
-     * enforce the subscription's daily limits. */
-    uint32_t day;
-    uint32_t replays;
-    uint32_t redrives;
-    struct filter filter;
 };
 
-/* The fields of a FEED record, which adds messages from a topic's archive to one
- * subscription. */
+/* The properties of a subscription that its owner can change. The slices are borrowed. */
+struct subscription_options {
+    uint8_t form;     /* An enum delivery_form. */
+    uint8_t language; /* The filter's enum filter_language (filter/predicate.h). */
+    /* True if the subscription remains when its queue is deleted, as in SNS. Such a
+     * subscription can also be created before its queue. */
+    bool outlives_queue;
+    struct slice filter; /* The filter's source text. Empty for FILTER_NONE. */
+    /* The name of the queue that receives the matching messages while the subscription's own
+     * queue does not exist, or empty. */
+    struct slice fallback;
+    /* Up to LIMIT_SUBSCRIPTION_NOTES_BYTES that a protocol keeps with the subscription. The
+     * broker does not interpret them. */
+    struct slice notes;
+};
+
+/* The fields of a SUBSCRIPTION_SET record, whose queue number is that of the topic.
+ * SUBSCRIPTION_SEEK uses only `queue` and `position`, and SUBSCRIPTION_DELETE only `queue`. The
+ * slices are borrowed. */
+struct subscription_fields {
+    struct slice queue; /* The name of the queue that receives the messages. */
+    struct uuid id;     /* queue/envelope.h describes its structure. */
+    /* A number below LIMIT_SUBSCRIPTIONS that is unique in the topic. It is the subscription's
+     * bit in MATCHES records. */
+    uint16_t slot;
+    /* The id of the tenant whose max-queues quota the subscription counts against
+     * (queue/tenant.h), or empty. */
+    struct slice owner;
+    uint64_t account; /* The account that is charged cost_bytes (queue/account.h). */
+    /* The memory that the subscription uses with its compiled filter, as the leader
+     * measured it. */
+    uint32_t cost_bytes;
+    struct subscription_options options;
+    struct subscription_position position;
+};
+
+/* The size of a bitmap that has one bit for each subscription slot of a topic. */
+#define MATCHES_BYTES ((LIMIT_SUBSCRIPTIONS + 7) / 8)
+
+/* The replays and redrives that were started for a queue on one day. The counts enforce
+ * max-replays-per-day and max-redrives-per-day. */
+struct daily_tasks {
+    uint32_t day; /* The UTC day since 1970. */
+    uint32_t replays;
+    uint32_t redrives;
+};
+
+/* The fields of a FEED record, which adds messages from a topic's archive to the queue
+ * of one subscription. The record's queue number is that of this queue. */
 struct record_feed {
+    uint32_t topic; /* The topic's queue number. */
     /* The id of the replay task that adds the messages, or zero if the subscription is
      * catching up with its topic. */
     struct uuid task;

@@ -15,6 +15,7 @@
 #include "queue/metadata.h"
 #include "queue/snapshot_write.h"
 #include "queue/stats_history.h"
+#include "queue/subscription.h"
 #include "queue/topic.h"
 #include "queue/undo_records.h"
 
@@ -217,7 +218,7 @@ forget(struct state *s, const struct undo_record *undo)
         topic_commit_undo(undo);
         break;
     case UNDO_SUBSCRIPTION:
-        mem_free(undo->subscription.old);
+        subscription_free(s, undo->subscription.old);
         break;
     case UNDO_METADATA:
         blob_put(undo->metadata.old);
@@ -232,6 +233,8 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_NOTIFIED:
     case UNDO_SETTING:
     case UNDO_PAUSE:
+    case UNDO_POSITION:
+    case UNDO_DAILY_TASKS:
     case UNDO_ROW:
     case UNDO_EPOCH:
     case UNDO_FORMAT_VERSION:
@@ -371,8 +374,13 @@ undo_one(struct state *s, const struct undo_record *undo)
         backlog_undo(s, undo);
         break;
     case UNDO_SUBSCRIPTION:
-        *undo->subscription.fields = *undo->subscription.old;
-        mem_free(undo->subscription.old);
+        subscription_undo(s, undo);
+        break;
+    case UNDO_POSITION:
+        *undo->position.position = undo->position.old;
+        break;
+    case UNDO_DAILY_TASKS:
+        undo->daily_tasks.queue->daily_tasks = undo->daily_tasks.old;
         break;
     case UNDO_FORMAT_VERSION:
         s->format_version = undo->format_version.old;

@@ -40,7 +40,9 @@ enum undo_kind {
     UNDO_PRODUCER,     /* A producer was created, updated or deleted. */
     UNDO_TASKS,        /* A queue's task list was replaced. */
     UNDO_TOPIC,        /* A topic received a message or was trimmed. */
-    UNDO_SUBSCRIPTION, /* A subscription's fields changed. */
+    UNDO_SUBSCRIPTION, /* A subscription was created, replaced or deleted. */
+    UNDO_POSITION,     /* A subscription's position changed. */
+    UNDO_DAILY_TASKS,  /* A queue's daily counts of tasks changed. */
     UNDO_BACKLOG, /* A segment's manifest entry was created, replaced or removed. */
 };
 
@@ -158,10 +160,19 @@ struct undo_record {
             uint32_t dropped; /* The number of trimmed segments. */
         } topic;
         struct {
-            struct subscription_fields *fields;
-            /* A copy of the previous fields, which the undo record owns. */
-            struct subscription_fields *old;
+            /* The replaced or deleted subscription, which the undo record owns. May be NULL. */
+            struct subscription *old;
+            /* The new subscription, which the state owns. May be NULL. */
+            struct subscription *now;
         } subscription;
+        struct {
+            struct subscription_position *position;
+            struct subscription_position old;
+        } position;
+        struct {
+            struct queue *queue;
+            struct daily_tasks old;
+        } daily_tasks;
         struct {
             struct queue *queue;
             /* The previous and the new manifest entry, and the bytes that were appended to

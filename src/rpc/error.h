@@ -200,9 +200,9 @@ enum failure_kind {
       "This is a topic, which holds no messages. Use one of its subscriptions.")       \
     X(FAILURE_NAME_TAKEN, 633, CONFLICT,                                               \
       "A queue, topic or subscription with this name already exists.")                 \
-    X(FAILURE_TOPIC_FILTER, 634, REQUEST, "Invalid filter (kinds or prefix).")         \
+    X(FAILURE_TOPIC_FILTER, 634, REQUEST, "The filter is invalid.")         \
     X(FAILURE_SUBSCRIPTIONS, 635, CONFLICT,                                            \
-      "The topic has reached its maximum number of subscriptions.")                    \
+      "The topic or the cluster has reached its maximum number of subscriptions.")                    \
     X(FAILURE_RANGE, 636, REQUEST,                                                     \
       "The time range must not start before the archive, in the future, or after "     \
       "its own end.")                                                                  \
@@ -223,6 +223,11 @@ enum failure_kind {
       "The search of the queue's messages on disk took too long. Try again.")          \
     X(FAILURE_BACKLOG_READ, 644, SERVER,                                               \
       "A file with messages of the queue is missing or corrupt.")                      \
+    X(FAILURE_BOUND, 645, CONFLICT, \
+      "A subscription of this queue to this topic already exists.") \
+    X(FAILURE_FILTER_WORK, 646, REQUEST, \
+      "Evaluating the filters of the topic's subscriptions on this message exceeds the " \
+      "work limit. Send a smaller message, or simplify the filters.") \
     /* The audit log and notifications */                                              \
     X(FAILURE_EVENT_QUERY, 650, REQUEST,                                               \
       "Invalid after, count, name, from_ms, to_ms or subscribe.")                      \

@@ -328,7 +328,7 @@ describe("the console", () => {
     ctl("subscription", "create", "ticker", "--topic", "ticks");
     await tab.visit("topic/ticks", "The topic has no archive.");
     assert.equal(await tab.button(/^Replay/).count(), 0);
-    await tab.visit("queue/ticker", "A subscription of ticks.");
+    await tab.visit("queue/ticker", "ticks All messages");
     assert.equal(await tab.button(/^Replay/).count(), 0);
     await tab.visit("queue/ticker.dlq", "Settings");
     await tab.examine("subscription-dlq");
@@ -397,6 +397,22 @@ describe("the console", () => {
     await tab.click("Stop: Replay in cms");
     await tab.sees("Replay in cms: stopped after");
     assert.equal(ctl("replay", "list").tasks[0].state, "cancelled");
+  });
+
+  it("binds a queue to two topics, shows a filter policy, and unbinds one topic", async () => {
+    const search = newQueue("search");
+    for (const topic of ["books", "films"]) ctl("topic", "create", topic);
+    ctl("subscription", "bind", "search", "--topic", "books");
+    await tab.visit("queue/search", "books All messages");
+    await tab.click("Bind to a topic");
+    await tab.fill({ Topic: "films", "SNS filter policy": '{"year":[1999]}' });
+    await tab.examineIfFull("bind");
+    await tab.answer("Bind");
+    await tab.sees('films Filter policy on the attributes: {"year":[1999]}');
+    await tab.examineIfFull("queue-with-topics");
+    await tab.click("Unbind search from books");
+    await tab.answer("Unbind");
+    await until(() => search.show().topic === "films");
   });
 
   it("creates, rotates and revokes a key, and shows the actor in the audit log", async () => {

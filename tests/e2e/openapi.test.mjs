@@ -77,7 +77,12 @@ test("topics, replays and archives", async () => {
   const { task: run } = await api.ok("replay/start", { subscription: "cms", from, key: "k", rate: 1 });
   await api.ok("replay/show", { id: run });
   await api.ok("replay/cancel", { id: run });
+  await api.ok("queue/declare", { name: "search" });
+  await api.ok("subscription/bind", { name: "search", topic: "news", policy: '{"a":["b"]}', form: "raw" });
+  await api.ok("subscription/set", { name: "search", "policy-scope": "body" });
+  for (const command of ["queue/show", "queue/inspect"]) await api.ok(command, { name: "search" });
   await api.ok("topic/inspect", { name: "news" });
+  await api.ok("subscription/unbind", { name: "search" });
   for (const name of ["replay/list", "topic/list", "subscription/list", "archive/status", "archive/verify"]) await api.ok(name);
   await api.ok("archive/find", { name: "news", count: 1 });
   await api.ok("archive/drop", { file: readdirSync(`${cluster.info.nodes[api.nodeId - 1].dir}/data/archive`)[0], "dry-run": true });

@@ -71,6 +71,7 @@ fit_publish(const struct queue *q, struct record_publish *publish)
 {
     fit_id(&publish->id);
     record_publish_set_body(publish, publish->key, publish->body);
+    publish->fields.form = FORM_NATIVE;
     return fit_order(q, &publish->order) && queue_message(q, &publish->id) == NULL;
 }
 
@@ -83,6 +84,29 @@ last_published(const struct fit *fit)
                                 size - ENTRY_HEADER_BYTES);
 }
 
+/* Returns true if some queue contains a message with this id. */
+static bool
+is_id_in_use(const struct state *s, const struct uuid *id)
+{
+    LIST_FOREACH (node, &s->queues)
+        if (queue_message(CONTAINER_OF(node, struct queue, in_state), id) != NULL)
+            return true;
+    return false;
+}
+
+/* Adjusts a publish to the topic t so that each subscription's queue can accept its copy. */
+static bool
+fit_copies(const struct state *s, const struct topic *t, struct record_publish *p)
+{
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct queue *q = subscription_destination(s, t->subscriptions[i]);
+        struct uuid id = subscription_copy_id(t->subscriptions[i], &p->id);
+        if (q != NULL && (!fit_order(q, &p->order) || is_id_in_use(s, &id)))
+            return false;
+    }
+    return p->order < RECORD_NUMBER_LIMIT - LIMIT_SUBSCRIPTIONS;
+}
+
 /* Adjusts a publish to the topic q, and gives its message the kind "a" or "b", by which
  * subscriptions can filter. Returns false if no leader could write the record. */
 static bool
@@ -91,9 +115,8 @@ fit_topic_publish(struct fit *fit, const struct queue *q, struct record *record)
     struct record_publish *p = &record->publish;
     if (p->fields.durability == 0 || !fit_publish(q, p))
         return false;
-    LIST_FOREACH (node, &q->topic->subscriptions)
-        if (!fit_publish(CONTAINER_OF(node, struct subscription, in_topic)->queue, p))
-            return false;
+    if (!fit_copies(fit->state, q->topic, p))
+        return false;
     if (p->fields.received_ms < q->topic->last_ms)
         p->fields.received_ms = q->topic->last_ms;
     put_u64(fit->envelope, q->topic->end.sequence);
@@ -112,42 +135,56 @@ static bool
 is_just_made(const struct state *s, const struct queue *q)
 {
     return q->created_ms > s->timestamp_ms && q->counts.messages == 0 &&
-           q->topic == NULL && q->subscription == NULL;
+           q->topic == NULL && !q->is_dedicated;
 }
 
+/* Adjusts a record that sets, moves or deletes a subscription to the topic q. The subscription's
+ * queue is usually one that exists. */
 static bool
 fit_subscription(const struct state *s,
                  const struct queue *q,
+                 enum record_type type,
                  struct subscription_fields *fields)
 {
-    const struct queue *topic =
-        q->subscription != NULL ? q->subscription->topic : pick_queue(s, fields->topic);
-    if (topic->topic == NULL || topic->number > q->number ||
-        (q->subscription == NULL && !is_just_made(s, q)))
+    const struct topic *t = q->topic;
+    struct slice name = slice_from_text(pick_queue(s, fields->queue.data[0])->name);
+    if (t == NULL)
         return false;
-    fields->topic = topic->number;
-    fields->cursor = topic_seek(topic->topic, fields->from_ms);
+    if (fields->queue.size > 1 && name.size <= LIMIT_QUEUE_NAME_BYTES)
+        fields->queue = name;
+    fields->position.cursor = topic_seek(t, fields->position.from_ms);
+    const struct subscription *old = subscription_find(q, fields->queue);
+    if (type != RECORD_SUBSCRIPTION_SET)
+        return old != NULL;
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        if (t->subscriptions[i] != old &&
+            t->subscriptions[i]->fields.slot == fields->slot)
+            return false;
     return true;
 }
 
-/* Makes the record copy the last message that was published to a topic into the
- * subscription q. */
+/* Makes the record copy the last message that was published to a topic into q, through the first
+ * subscription of q. */
 static bool
 fit_feed(const struct fit *fit, const struct queue *q, struct record_feed *feed)
 {
     const struct queue_task *task = task_running(q, TASK_REPLAY);
+    const struct subscription *sub =
+        subscription_first_of(fit->state, slice_from_text(q->name));
     struct record_publish publish;
     struct slice rest = feed->messages = last_published(fit);
-    if (q->subscription == NULL || topic_read_message(&rest, &publish) != ST_OK)
+    if (q->subscription_count == 0 || topic_read_message(&rest, &publish) != ST_OK)
         return false;
-    const struct message *m = queue_message(q, &publish.id);
+    struct uuid id = subscription_copy_id(sub, &publish.id);
+    const struct message *m = queue_message(q, &id);
+    feed->topic = sub->topic->number;
     feed->task = task == NULL ? (struct uuid){{0}} : task->id;
-    feed->cursor = q->subscription->topic->topic->end;
+    feed->cursor = sub->topic->topic->end;
     feed->order = q->next_order;
     feed->count = 1;
     return (m == NULL || m->state == MESSAGE_DEAD) &&
            feed->order < RECORD_NUMBER_LIMIT / 2 &&
-           (!uuid_is_zero(&feed->task) || q->subscription->fields.is_behind);
+           (!uuid_is_zero(&feed->task) || sub->fields.position.is_behind);
 }
 
 /* Returns true if a record of this type may refer to a message in this state. */
@@ -287,9 +324,8 @@ fit_task(const struct queue *q, struct queue_task *task)
     fit_id(&task->id);
     /* Later records add to the number of moved messages, which must not overflow. */
     task->moved %= UINT32_MAX;
-    return (q->subscription != NULL || !task_is_replay(task->kind)) &&
-           (task->state != TASK_RUNNING ||
-            task_running(q, task->kind) == task_by_id(q, &task->id));
+    return task->state != TASK_RUNNING ||
+           task_running(q, task->kind) == task_by_id(q, &task->id);
 }
 
 /* Adjusts a record of a task step, and keeps only the first of the message moves that
@@ -352,11 +388,16 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         return q->topic != NULL ? fit_topic_publish(fit, q, record)
                                 : fit_publish(q, &record->publish);
     case RECORD_TOPIC_CREATE:
+    case RECORD_QUEUE_DEDICATE:
         return is_just_made(fit->state, q);
     case RECORD_TOPIC_TRIM:
         return q->topic != NULL && record->count <= q->topic->count - q->topic->first;
     case RECORD_SUBSCRIPTION_SET:
-        return fit_subscription(fit->state, q, &record->subscription);
+    case RECORD_SUBSCRIPTION_SEEK:
+    case RECORD_SUBSCRIPTION_DELETE:
+        return fit_subscription(fit->state, q, record->type, &record->subscription);
+    case RECORD_MATCHES: /* A leader writes it only directly before a PUBLISH record. */
+        return false;
     case RECORD_PAGE_OUT:
     case RECORD_PAGE_IN:
     case RECORD_SEGMENT_DROP:
@@ -404,8 +445,6 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         return fit_task(q, &record->task);
     case RECORD_TASK_STEP:
         return fit_step(fit, q, &record->step);
-    case RECORD_QUEUE_DELETE:
-        return q->topic == NULL || q->topic->subscription_count == 0;
     case RECORD_STATS_ROW:
         return fit_row(fit, &record->stats.at_secs);
     case RECORD_USAGE_ROW:
@@ -423,6 +462,8 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_HISTORY_TRIM:
     case RECORD_METADATA_SET:
     case RECORD_QUEUE_PAUSE:
+    case RECORD_QUEUE_DELETE:
+    case RECORD_DAILY_TASKS:
     case RECORD_TYPE_COUNT:
         break;
     }

@@ -194,7 +194,7 @@ __wrap_message_lease(struct state *s,
         check_key_order(m, lease, now_ms);
     if (s->undo_log != NULL && mode == KEY_MODE_FAIR)
         check_fair(m, now_ms);
-    if (m->queue->subscription == NULL)
+    if (!m->queue->is_dedicated)
         check_retention(m, now_ms);
     else if (s->undo_log != NULL)
         topics_check_delivery(world, m);

@@ -60,7 +60,7 @@ __wrap_message_redrive(struct state *s,
                        uint64_t order,
                        uint64_t now_ms)
 {
-    if (to->subscription != NULL) { /* checker_topics.c checks subscriptions. */
+    if (to->is_dedicated) { /* checker_topics.c checks subscriptions. */
         __real_message_redrive(s, m, to, order, now_ms);
         if (mutant_breaks(BROKEN_DROPPED))
             message_remove(s, m);

@@ -130,11 +130,12 @@ count_copies(const struct queue *q, uint8_t *copies)
 
 /* The limits of the topic "news" never trim its archive, so every trim is for disk space. */
 static void
-check_retention(struct sim *s, const struct queue *q)
+check_retention(struct sim *s, const struct subscription *sub)
 {
-    const struct subscription_fields *fields = &q->subscription->fields;
+    const struct queue *q = sub->queue;
+    const struct subscription_position *fields = &sub->fields.position;
     const struct queue_task *replay = task_running(q, TASK_REPLAY);
-    uint64_t first = topic_seek(q->subscription->topic->topic, 0).sequence;
+    uint64_t first = topic_seek(sub->topic->topic, 0).sequence;
     if (fields->missed > 0 || (fields->is_behind && fields->cursor.sequence < first) ||
         (replay != NULL && replay->cursor.sequence < first))
         sim_violation(s, "topic-retention: %s needs messages before t%" PRIu64, q->name,
@@ -148,7 +149,7 @@ topics_check_state(struct sim *s, const struct sim_node *n)
     uint8_t copies[NEWS_MESSAGES + 1] = {0};
     for (enum news_role role = 0; role < NEWS_SUBSCRIPTIONS; role++)
         if (news_queue(state, role) != NULL)
-            check_retention(s, news_queue(state, role));
+            check_retention(s, queue_only_subscription(state, news_queue(state, role)));
     const struct queue *q = news_queue(state, NEWS_LATE);
     if (q == NULL)
         return;
@@ -158,8 +159,8 @@ topics_check_state(struct sim *s, const struct sim_node *n)
      * has confirmed. Its sequence numbers then differ from the message numbers, until
      * it rolls that uncommitted publish back. */
     bool is_deposed = n->epoch != 0 && n->epoch < s->epoch_count;
-    uint64_t end =
-        q->subscription->topic->topic->end.sequence - subscription_lag(q->subscription);
+    const struct subscription *sub = queue_only_subscription(state, q);
+    uint64_t end = sub->topic->topic->end.sequence - subscription_lag(sub);
     for (uint64_t number = 1; number < end && number <= NEWS_MESSAGES; number++)
         if (copies[number] > 1 ||
             (copies[number] == 0 && !s->news->messages[number].may_be_deleted &&
@@ -185,12 +186,12 @@ topics_finish(struct sim *s, const struct state *state)
         if (q == NULL)
             continue;
         const struct queue_task *task = task_by_age(q, 0);
-        if (q->counts.messages > 0 || q->subscription->fields.is_behind)
+        const struct subscription *sub = queue_only_subscription(state, q);
+        if (q->counts.messages > 0 || sub->fields.position.is_behind)
             sim_violation(s,
                           "topic-key-order: in the end %s has %" PRIu64
                           " messages, and is %" PRIu64 " behind",
-                          q->name, q->counts.messages,
-                          subscription_lag(q->subscription));
+                          q->name, q->counts.messages, subscription_lag(sub));
         if (task != NULL && task->state != TASK_FINISHED && !has_met_full_disk(s, task))
             sim_violation(s, "topic-no-gap: the task of %s has not finished", q->name);
         for (uint64_t i = 1; role != NEWS_LATE && i <= NEWS_KEYS; i++) {

@@ -55,7 +55,8 @@ subscribe(struct sim *s,
     if (role == NEWS_SMALL)
         spec.queue.settings[SETTING_MAX_MESSAGES] = 4;
     if (role == NEWS_ODD)
-        spec.filter = (struct filter){"odd", ""};
+        spec.options = (struct subscription_options){.language = FILTER_LABELS,
+                                                     .filter = slice_from_text("odd ")};
     if (spec.from_ms != topic->created_ms && spec.from_ms > s->news->start_ms[role])
         s->news->start_ms[role] = spec.from_ms;
     (void)!broker_create_subscription(b, &spec);
@@ -99,7 +100,8 @@ operate(struct sim *s, struct sim_node *n)
     else if (q == NULL && (role != NEWS_LATE || s->news->confirmed > 10))
         subscribe(s, b, topic, role);
     else if (role == NEWS_SMALL)
-        (void)!broker_set_paused(b, q, !s->is_healed && sim_chance(s, 150));
+        broker_set_paused(b, queue_only_subscription(state, q),
+                          !s->is_healed && sim_chance(s, 150));
     else if (role == NEWS_ODD && !s->is_healed)
         replay(s, b, q);
     else if (q != NULL && !s->is_healed && sim_chance(s, 200))

@@ -75,9 +75,9 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=message_lease,--wrap=message_redrive,--wrap=queue_create,--wrap=dedup_find \
 	-Wl,--wrap=producer_outcome \
 	-Wl,--wrap=task_matches,--wrap=task_set,--wrap=task_runners_begin,--wrap=timer_set,--wrap=api_reply \
-	-Wl,--wrap=filter_passes,--wrap=queue_replay,--wrap=backfill_replay,--wrap=topic_undo \
+	-Wl,--wrap=predicate_matches,--wrap=queue_replay,--wrap=backfill_replay,--wrap=topic_undo \
 	-Wl,--wrap=topic_needed_from,--wrap=archiving_eviction \
-	-Wl,--wrap=subscription_matches,--wrap=subscription_defaults \
+	-Wl,--wrap=subscriptions_deliver,--wrap=subscription_defaults \
 	-Wl,--wrap=broker_handle,--wrap=broker_reattach,--wrap=broker_take_rpcs,--wrap=broker_await_gateways \
 	-Wl,--wrap=reply_log_add,--wrap=reply_log_add_presettled,--wrap=reply_log_write,--wrap=reply_log_write_buffered \
 	-Wl,--wrap=reply_log_close_origin,--wrap=session_reattach \

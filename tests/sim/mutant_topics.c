@@ -7,19 +7,19 @@
 #include "queue/undo_records.h"
 #include "replica/archiving.h"
 
-WRAPPED(filter_passes);
+WRAPPED(predicate_matches);
 WRAPPED(queue_replay);
 WRAPPED(backfill_replay);
-WRAPPED(subscription_matches);
+WRAPPED(subscriptions_deliver);
 WRAPPED(subscription_defaults);
 WRAPPED(topic_undo);
 WRAPPED(topic_needed_from);
 WRAPPED(archiving_eviction);
 
 bool
-__wrap_filter_passes(const struct filter *filter, const struct labels *labels)
+__wrap_predicate_matches(const struct predicate *p, struct filter_view *view)
 {
-    return mutant_breaks(BROKEN_FILTER) || __real_filter_passes(filter, labels);
+    return mutant_breaks(BROKEN_FILTER) || __real_predicate_matches(p, view);
 }
 
 struct message *
@@ -45,17 +45,35 @@ __wrap_backfill_replay(struct broker *b,
     bool is_taken_over = f->batch == 0 && task->moved > 0;
     if (is_taken_over && mutant_breaks(BROKEN_REWIND))
         changed.cursor =
-            topic_seek(f->lq->queue->subscription->topic->topic, task->from_ms);
+            topic_seek(state_queue(b->state, f->topic)->topic, task->from_ms);
     if (is_taken_over && mutant_breaks(BROKEN_SHORT))
         return (struct backfill_result){.is_done = true};
     return __real_backfill_replay(b, f, &changed, max);
 }
 
-bool
-__wrap_subscription_matches(const struct subscription *sub, const struct labels *labels)
+/* The mutant lets a paused subscription receive new messages directly. */
+void
+__wrap_subscriptions_deliver(struct state *s,
+                             const struct queue *topic,
+                             const struct record_publish *publish,
+                             void (*waits_cb)(void *ctx, struct message *m),
+                             void *ctx)
 {
-    return (sub->fields.is_paused && mutant_breaks(BROKEN_OVERTAKE)) ||
-           __real_subscription_matches(sub, labels);
+    const struct topic *t = topic->topic;
+    struct record_publish changed = *publish;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        struct subscription *sub = t->subscriptions[i];
+        if (!sub->fields.position.is_paused || sub->queue == NULL ||
+            !mutant_breaks(BROKEN_OVERTAKE))
+            continue;
+        sub->fields.position.is_behind = false;
+        if (changed.order < sub->queue->next_order)
+            changed.order = sub->queue->next_order;
+    }
+    __real_subscriptions_deliver(s, topic, &changed, waits_cb, ctx);
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        if (t->subscriptions[i]->fields.position.is_paused)
+            t->subscriptions[i]->fields.position.is_behind = true;
 }
 
 void

@@ -24,7 +24,8 @@ class Command:
         self.noun, self.verb = re.match(r'"([a-z]+)", (?:"([a-z-]+)"|NULL)', entry).groups()
         self.name = f"{self.noun} {self.verb}" if self.verb else self.noun
         self.is_api_only, self.is_argv_only = ".is_api_only" in entry, ".is_argv_only" in entry
-        entry = entry.replace("MESSAGE_OPTIONS", re.search(r"#define MESSAGE_OPTIONS ((?:.*\\\n)*.*)", read(DEFINITIONS))[1])
+        for macro, text in re.findall(r"^#define (\w+) ((?:.*\\\n)*.*)", read(DEFINITIONS), re.M):
+            entry = entry.replace(macro, text)
         self.own = set(re.findall(r"\bOPT\((\w+)", entry)) & set(options())
 
 

@@ -85,10 +85,10 @@ struct backup {
     /* The remaining fields belong to the pool thread during BACKUP_LISTING. */
     uv_work_t work;
     /* True for a backup of one queue, which sends only the segments of the queues whose
-     * numbers are in `queues`. Such a backup includes at most three queues: a
-     * subscription, its topic and its dead-letter queue (backup_includes()). */
+     * numbers are in `queues`. Topics have no backlog segments, so those are at most the queue and
+     * its dead-letter queue (backup_includes()). */
     bool is_filtered;
-    uint32_t queues[3];
+    uint32_t queues[2];
     enum status listed; /* The result of reading the snapshot. */
     uint64_t lacking;   /* The number of listed segments whose files are too short. */
 };
@@ -307,7 +307,7 @@ select_queues(struct backup *b, const char *name)
     b->is_filtered = true;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (kept != NULL && backup_includes(s, q, kept))
+        if (kept != NULL && q->topic == NULL && backup_includes(s, q, kept))
             b->queues[count++] = q->number;
     }
 }

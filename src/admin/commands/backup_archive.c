@@ -8,7 +8,6 @@
 #include "admin/stream.h"
 #include "backup/segment_format.h"
 #include "base/mem.h"
-#include "queue/subscription.h"
 #include "queue/topic.h"
 #include "replica/storage.h"
 #include "store/disk/dir.h"
@@ -108,8 +107,10 @@ announced_cb(void *ctx, struct command *reply)
             command_find(command, KIND_QUEUE, command->options.queue);
         if (q == NULL)
             return;
-        scope.topic =
-            q->subscription != NULL ? q->subscription->fields.topic : q->number;
+        if (q->topic != NULL)
+            scope.topic = q->number;
+        else
+            scope.subscriber = q->number;
     }
     archive_scan_begin(command, &scope,
                        &(struct archive_scan_callbacks){.reply_cb = reply_cb});

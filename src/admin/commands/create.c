@@ -6,6 +6,7 @@
  * conflict. */
 #include "admin/authz.h"
 #include "admin/commands/settings.h"
+#include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
 #include "admin/commands/topic.h"
 #include "auth/auth.h"
@@ -28,6 +29,7 @@ struct creation {
     char buffer[STORED_NAME_BYTES + 1];
     bool is_declared;              /* True for a declare command. */
     struct subscription_spec spec; /* Queues and topics use only spec.queue. */
+    struct bytes filter;           /* Storage for the text of spec.options.filter. */
     /* The settings that were given in the command's arguments. */
     struct record_settings_set settings;
     struct login_secret logins[ROLE_COUNT];
@@ -137,6 +139,12 @@ reply(const struct creation *c, unsigned code)
     } else if (code == 0) {
         describe_creation(c);
         command_reply(command);
+    } else if (code == FAILURE_NAME_TAKEN && c->kind == KIND_SUBSCRIPTION &&
+               q != NULL && command_kind_of(command, q) == KIND_QUEUE) {
+        command_refuse(command, code,
+                       "a queue named '%s' already exists: use 'subscription bind' to "
+                       "subscribe it",
+                       name);
     } else if (code == FAILURE_NAME_TAKEN) {
         command_refuse(
             command, code, "a %s named '%s%s' already exists",
@@ -161,19 +169,14 @@ reply(const struct creation *c, unsigned code)
     }
 }
 
-/* Reads the topic, filter and start time of a new subscription. On failure, sends an
+/* Reads the topic, options and start time of a new subscription. On failure, sends an
  * error reply, frees the command and returns false. */
 static bool
-read_subscription(struct command *command, struct subscription_spec *spec)
+read_subscription(struct command *command, struct creation *c)
 {
-    const struct options *o = &command->options;
-    char buffer[STORED_NAME_BYTES + 1];
-    spec->topic = slice_from_text(o->topic);
-    return caller_require(command, ACCESS_TO_SET,
-                          command_stored_name(KIND_TOPIC, o->topic, buffer)) &&
-           command_find(command, KIND_TOPIC, o->topic) != NULL &&
-           command_read_filter(command, &spec->filter) &&
-           command_read_time(command, o->from, &spec->from_ms);
+    c->spec.topic = slice_from_text(command->options.topic);
+    return command_read_topic(command, &c->spec.from_ms) != NULL &&
+           command_read_subscription_options(command, &c->spec.options, &c->filter);
 }
 
 /* Checks that the caller may create the object, and reads the command's arguments into c.
@@ -188,7 +191,7 @@ read_creation(struct command *command, struct creation *c)
     c->stored_name = command_stored_name(c->kind, command->args[0], c->buffer);
     return caller_require(command, ACCESS_ADMIN, c->stored_name) &&
            command_read_settings(command, c->kind, SETTINGS_TO_APPLY, &c->settings) &&
-           (c->kind != KIND_SUBSCRIPTION || read_subscription(command, &c->spec));
+           (c->kind != KIND_SUBSCRIPTION || read_subscription(command, c));
 }
 
 /* Generates the credentials of all roles. Returns false if memory is exhausted. */
@@ -210,25 +213,33 @@ handle_create(struct command *command)
     struct creation *c = mem_calloc(1, sizeof *c);
     if (read_creation(command, c))
         reply(c, make_logins(c) ? create(c) : FAILURE_NO_MEMORY);
+    bytes_fini(&c->filter);
     mem_free_secret(c);
 }
 
 /* --- Declarations --- */
 
-/* Adds an option to the reply of a declare command if the requested value differs from
- * that of the existing object. `requested` is NULL if the command does not have the
- * option. */
+/* Adds the differences between the declared subscription and that of the existing queue q to
+ * the reply. If q is not bound to the declared topic, the difference is the topic of its first
+ * subscription, or an empty name. */
 static void
-compare_option(struct command *command,
-               struct json_writer *w,
-               const char *name,
-               const char *requested,
-               const char *actual)
+compare_subscription(struct command *command,
+                     struct json_writer *w,
+                     const struct queue *q)
 {
-    if (requested == NULL || strcmp(requested, actual) == 0)
-        return;
-    json_put_string(w, name, actual);
-    bytes_printf(&command->text, "\n%-28s remains '%s'", name, actual);
+    const struct state *s = replica_state(command->node->replica);
+    const struct queue *topic =
+        state_topic_by_name(s, slice_from_text(command->options.topic));
+    const struct subscription *sub =
+        topic != NULL ? subscription_find(topic, slice_from_text(q->name)) : NULL;
+    if (sub == NULL) {
+        sub = subscription_first_of(s, slice_from_text(q->name));
+        command_compare_option(
+            command, w, "topic", command->options.topic,
+            slice_from_text(sub != NULL ? name_plain_text(sub->topic->name) : ""));
+    }
+    if (sub != NULL)
+        command_compare_subscription(command, w, sub);
 }
 
 /* Replies to the declaration of the existing object q. */
@@ -247,15 +258,10 @@ compare(struct command *command, const struct queue *q, enum queue_kind kind)
     json_object_begin(&w, NULL);
     json_put_bool(&w, "created", false);
     json_object_begin(&w, "differences");
-    compare_option(command, &w, "tier", o->tier,
-                   q->tier == TIER_DEV ? "dev" : "standard");
-    if (kind == KIND_SUBSCRIPTION) {
-        const struct filter *filter = &q->subscription->fields.filter;
-        compare_option(command, &w, "topic", o->topic,
-                       name_plain_text(q->subscription->topic->name));
-        compare_option(command, &w, "kinds", o->kinds, filter->kinds);
-        compare_option(command, &w, "prefix", o->prefix, filter->prefix);
-    }
+    command_compare_option(command, &w, "tier", o->tier,
+                           slice_from_text(q->tier == TIER_DEV ? "dev" : "standard"));
+    if (kind == KIND_SUBSCRIPTION)
+        compare_subscription(command, &w, q);
     for (uint32_t i = 0; i < set.count; i++) {
         enum setting_id id = set.items[i].id;
         char actual[COMMAND_SETTING_BYTES];
@@ -299,4 +305,5 @@ handle_declare(struct command *command)
         compare(command, q, kind);
     else if (read_creation(command, &c))
         reply(&c, create(&c));
+    bytes_fini(&c.filter);
 }

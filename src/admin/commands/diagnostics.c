@@ -37,6 +37,12 @@ sees_cb(const void *command, const struct queue *q)
 }
 
 static bool
+sees_subscription_cb(const void *command, const struct subscription *sub)
+{
+    return caller_may_see_subscription(command, sub);
+}
+
+static bool
 reads_cb(const void *command, const struct queue *q)
 {
     return caller_has(command, ACCESS_TO_READ, q->name);
@@ -56,6 +62,7 @@ begin(struct command *command)
         .can_see_nodes = caller_has(command, ACCESS_TO_SEE, ALL_NAMES),
         .can_see_cb = sees_cb,
         .can_read_cb = reads_cb,
+        .can_see_subscription_cb = sees_subscription_cb,
         .ctx = command,
     };
     json_write_begin(&r.w, &command->json);
@@ -97,7 +104,9 @@ put_tasks(struct command *command, struct json_writer *w, const struct ranking *
     json_array_begin(w, "tasks");
     for (uint32_t i = 0; i < ranking->count; i++) {
         const struct queue *q = ranking->top[i].item;
-        command_put_task(command, w, NULL, q, task_by_age(q, ranking->top[i].part));
+        const struct queue_task *task = task_by_age(q, ranking->top[i].part);
+        if (caller_may_see_task(command, q, task))
+            command_put_task(command, w, NULL, q, task);
     }
     json_array_end(w);
     bytes_clear(&command->text); /* These replies have no text form. */
@@ -237,7 +246,7 @@ put_setting(const struct command *command,
             const struct queue *q,
             enum setting_id id)
 {
-    struct setting_permission needed = command_setting_permission(q, id);
+    struct setting_permission needed = command_setting_permission(command, q, id);
     uint64_t value = q->settings[id];
     const struct setting_info *info = setting_info(id);
     char text[COMMAND_SETTING_BYTES];
@@ -453,7 +462,7 @@ keep_readable_cb(void *ctx, struct message *m)
 {
     struct inspection *found = ctx;
     const struct state *s = replica_state(found->command->node->replica);
-    const struct queue *subscription = subscription_of_dlq(s, m->queue);
+    const struct queue *subscription = queue_of_dlq(s, m->queue);
     const struct queue *q = subscription != NULL ? subscription : m->queue;
     if (!reads_cb(found->command, q))
         return SCAN_CONTINUE;

@@ -115,7 +115,7 @@ handle_dlq_redrive(struct command *command)
                      "%s is the dead-letter queue of a subscription: specify the "
                      "subscription instead",
                      q->name);
-    else if (q->subscription != NULL && o->count > TASK_STEP_MESSAGES)
+    else if (q->is_dedicated && o->count > TASK_STEP_MESSAGES)
         command_fail(
             command, EXIT_USAGE,
             "--count must be at most %d for a subscription: use --all for more",
@@ -123,13 +123,13 @@ handle_dlq_redrive(struct command *command)
     else if (has_text && needs_task)
         command_fail(command, EXIT_USAGE,
                      "--rate and --no-wait cannot be combined with text=");
-    else if (has_text && q->subscription != NULL && o->is_all && !o->is_dry_run)
+    else if (has_text && q->is_dedicated && o->is_all && !o->is_dry_run)
         command_fail(command, EXIT_USAGE,
                      "for a subscription, text= requires a --count of at most %d",
                      TASK_STEP_MESSAGES);
     else if (command->args[0] != NULL)
         redrive_one(command, q);
-    else if (((o->is_all && !has_text) || q->subscription != NULL) && !o->is_dry_run)
+    else if (((o->is_all && !has_text) || q->is_dedicated) && !o->is_dry_run)
         command_bulk_task(command, TASK_REDRIVE);
     else
         command_bulk(command, true, BULK_STATE_DEAD);

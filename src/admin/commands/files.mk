@@ -23,5 +23,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/settings.c src/admin/commands/settings.h \
 	src/admin/commands/store_status.c src/admin/commands/store_status.h \
 	src/admin/commands/table.c src/admin/commands/table.h \
+	src/admin/commands/subscription.c \
+	src/admin/commands/subscription.h \
 	src/admin/commands/task.c src/admin/commands/task.h \
 	src/admin/commands/topic.c src/admin/commands/topic.h

@@ -2,6 +2,7 @@
  * subscriptions. */
 #include "admin/authz.h"
 #include "admin/commands/settings.h"
+#include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
 #include "admin/commands/topic.h"
 #include "broker/dead_letters.h"
@@ -114,13 +115,11 @@ describe_counts(struct command *command, const struct queue *q)
 }
 
 void
-handle_show(struct command *command)
+command_reply_show(struct command *command,
+                   const struct queue *q,
+                   const struct subscription *only)
 {
-    const struct queue *q =
-        command_find(command, command_noun_kind(command), command->args[0]);
     struct json_writer w;
-    if (q == NULL)
-        return;
     enum queue_kind kind = command_kind_of(command, q);
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
@@ -134,8 +133,8 @@ handle_show(struct command *command)
         command_show_topic(command, &w, q);
     else
         describe_counts(command, q);
-    if (kind == KIND_SUBSCRIPTION)
-        command_show_subscription(command, &w, q);
+    if (q->is_dedicated || q->subscription_count > 0)
+        command_show_subscriptions(command, &w, q, only);
     put_settings(&w, command, q);
     json_object_end(&w);
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
@@ -146,6 +145,15 @@ handle_show(struct command *command)
             bytes_printf(&command->text, "\n%-28s %s", setting_info(id)->name, value);
     }
     command_reply_query(command);
+}
+
+void
+handle_show(struct command *command)
+{
+    const struct queue *q =
+        command_find(command, command_noun_kind(command), command->args[0]);
+    if (q != NULL)
+        command_reply_show(command, q, NULL);
 }
 
 void
@@ -194,19 +202,23 @@ handle_delete(struct command *command)
         return;
     }
     enum queue_kind kind = command_kind_of(command, q);
-    bool has_topic = kind == KIND_SUBSCRIPTION &&
-                     caller_has(command, ACCESS_ADMIN, q->subscription->topic->name);
-    if (!has_topic && !caller_require(command, ACCESS_ADMIN, stored))
+    const char *topic = caller_controlling_topic(command, q, ACCESS_ADMIN);
+    if (command_noun_kind(command) == KIND_SUBSCRIPTION && kind != KIND_SUBSCRIPTION) {
+        command_fail(
+            command, EXIT_USAGE,
+            "the queue %s was not created by 'subscription create': use 'subscription "
+            "unbind' to keep the queue, or 'queue delete' to delete it",
+            name);
+        return;
+    }
+    if ((topic == NULL || !caller_has(command, ACCESS_ADMIN, topic)) &&
+        !caller_require(command, ACCESS_ADMIN, stored))
         return;
     enum status st = broker_delete_queue(replica_broker(command->node->replica),
                                          slice_from_text(stored), &batch);
     if (st == ST_OK) {
         bytes_printf(&command->text, "%s %s is deleted", command_kind_name(kind), name);
         command_wait_batch(command, batch);
-    } else if (st == ST_CONFLICT && kind == KIND_TOPIC) {
-        command_refuse(command, FAILURE_IN_USE,
-                       "topic %s still has subscriptions (%u): delete them first", name,
-                       q->topic->subscription_count);
     } else if (st == ST_CONFLICT) {
         command_refuse(command, FAILURE_IN_USE,
                        "%s is the dead-letter queue of a subscription: delete the "

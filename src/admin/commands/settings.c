@@ -5,6 +5,7 @@
 #include "admin/commands/settings.h"
 
 #include "admin/authz.h"
+#include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
 #include "base/plural.h"
 #include "broker/topics.h"
@@ -201,29 +202,6 @@ command_protect_limits(struct record_settings_set *set, uint64_t delete_unused_s
     set->items[set->count++].value = 0;
 }
 
-/* Copies the string `given` to `out`, or does nothing if `given` is NULL. Returns false
- * if the string does not fit. */
-static bool
-copy_given(const char *given, char *out, size_t size)
-{
-    return given == NULL || (size_t)snprintf(out, size, "%s", given) < size;
-}
-
-bool
-command_read_filter(struct command *command, struct filter *filter)
-{
-    if (copy_given(command->options.kinds, filter->kinds, sizeof filter->kinds) &&
-        copy_given(command->options.prefix, filter->prefix, sizeof filter->prefix) &&
-        filter_is_valid(filter))
-        return true;
-    command_refuse(command, FAILURE_TOPIC_FILTER,
-                   "invalid filter: each kind must have 1 to %d characters, the list "
-                   "of kinds at most %d, and the prefix at most %d; use printable "
-                   "ASCII except space, comma, quote and backslash",
-                   LIMIT_KIND_BYTES, LIMIT_KINDS_BYTES, LIMIT_PATH_BYTES);
-    return false;
-}
-
 /* --- set --- */
 
 /* Appends a note if the queue already exceeds the new limit, or if the setting has no
@@ -258,41 +236,52 @@ put_note(struct bytes *out,
                             "logging is configured in its holdfast.conf");
 }
 
+/* The new options of a subscription. `sub` is NULL if a set command changes only settings. */
+struct subscription_change {
+    const struct subscription *sub;
+    struct subscription_options options;
+};
+
 static void
-describe_filter(struct command *command,
-                struct json_writer *w,
-                const struct filter *old,
-                const struct filter *now)
+describe_options(struct command *command,
+                 struct json_writer *w,
+                 const struct subscription_change *change)
 {
-    json_put_string(w, "kinds", now->kinds);
-    json_put_string(w, "prefix", now->prefix);
-    bytes_printf(&command->text, "%-28s '%s', was '%s'\n%-28s '%s', was '%s'", "kinds",
-                 now->kinds, old->kinds, "prefix", now->prefix, old->prefix);
+    json_put_string(w, "topic", name_plain_text(change->sub->topic->name));
+    subscription_put_options(w, &change->options, POLICY_LISTED_BYTES);
+    bytes_put_text(&command->text, "now: ");
+    command_describe_options(command, &change->options);
+    bytes_put_text(&command->text, "\nwas: ");
+    command_describe_options(command, &change->sub->fields.options);
 }
 
 /* Writes the reply to a set command. The reply includes the old values, so call this
- * before changing the settings. `filter` is the subscription's new filter, or NULL if
- * it does not change. */
+ * before changing anything. q may be NULL if `set` is empty. */
 static void
 describe(struct command *command,
          const struct queue *q,
          const struct record_settings_set *set,
-         const struct filter *filter)
+         const struct subscription_change *change)
 {
     const struct state *s = replica_state(command->node->replica);
     struct json_writer w;
-    struct queue_live live;
+    struct queue_live live = {.tasks = 0};
     struct bytes notes = {0};
     char old[COMMAND_SETTING_BYTES];
     char now[COMMAND_SETTING_BYTES];
-    broker_queue_live(replica_broker(command->node->replica), q, &live);
+    if (q != NULL)
+        broker_queue_live(replica_broker(command->node->replica), q, &live);
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
-    json_put_string(&w, command->argv[0],
-                    command_noun_kind(command) == KIND_TOPIC ? name_plain_text(q->name)
-                                                             : q->name);
-    if (filter != NULL)
-        describe_filter(command, &w, &q->subscription->fields.filter, filter);
+    if (change->sub != NULL) {
+        json_put_string(&w, "subscription", subscription_queue_name(change->sub));
+        describe_options(command, &w, change);
+    } else {
+        json_put_string(&w, command->argv[0],
+                        command_noun_kind(command) == KIND_TOPIC
+                            ? name_plain_text(q->name)
+                            : q->name);
+    }
     json_object_begin(&w, "settings");
     for (uint32_t i = 0; i < set->count; i++)
         command_put_setting(&w, s, set->items[i].id, set->items[i].value);
@@ -319,14 +308,20 @@ describe(struct command *command,
 /* A GUARD_TARGET setting also requires the publish permission on the queue that its
  * value names. command_read_settings() checks that permission. */
 struct setting_permission
-command_setting_permission(const struct queue *q, enum setting_id id)
+command_setting_permission(const struct command *command,
+                           const struct queue *q,
+                           enum setting_id id)
 {
+    const char *topic;
     switch (setting_info(id)->guard) {
     case GUARD_MANAGE:
     case GUARD_TARGET:
         return (struct setting_permission){ACCESS_TO_SET, q->name};
     case GUARD_TOPIC:
-        return (struct setting_permission){ACCESS_TO_SET, q->subscription->topic->name};
+        topic = caller_controlling_topic(command, q, ACCESS_TO_SET);
+        if (topic != NULL)
+            return (struct setting_permission){ACCESS_TO_SET, topic};
+        break;
     case GUARD_LIMIT:
     case GUARD_DELETE:
         break;
@@ -334,59 +329,98 @@ command_setting_permission(const struct queue *q, enum setting_id id)
     return (struct setting_permission){ACCESS_ADMIN, q->name};
 }
 
-/* Changes the queue's settings and then the subscription's filter. The settings come
- * first because only they can be rejected. The filter has already been validated. */
+/* Changes the queue's settings and then the subscription's options. The options have already
+ * been validated, so the broker rejects them only for lack of memory or quota. */
 static void
-change(struct command *command,
-       const struct queue *q,
-       const struct record_settings_set *set,
-       const struct filter *filter)
+apply(struct command *command,
+      const struct queue *q,
+      const struct record_settings_set *set,
+      const struct subscription_change *change)
 {
     struct broker *b = replica_broker(command->node->replica);
     uint64_t batch = 0;
-    describe(command, q, set, filter);
+    describe(command, q, set, change);
     enum status st =
         set->count == 0 ? ST_OK
                         : broker_set_settings(b, slice_from_text(q->name), set, &batch);
-    unsigned code = st == ST_OK && filter != NULL ? broker_set_filter(b, q, filter) : 0;
+    unsigned code = st == ST_OK && change->sub != NULL
+                        ? broker_set_subscription(b, change->sub, &change->options)
+                        : 0;
     if (st != ST_OK)
         command_fail_status(command, st, "there is no such queue");
+    else if (code != 0 && set->count > 0)
+        command_refuse(
+            command, code,
+            "the settings were accepted, but the filter and form were not changed. %s",
+            failure_text(code));
     else if (code != 0)
         command_fail_code(command, code);
     else
         command_reply(command);
 }
 
+/* Reads the settings of a set command and checks the caller's permissions to change them. Returns
+ * the queue or topic. On failure, sends an error reply, frees the command and returns NULL. */
+static const struct queue *
+read_settings(struct command *command, struct record_settings_set *ret_set)
+{
+    const struct queue *q =
+        command_find(command, command_noun_kind(command), command->args[0]);
+    if (q == NULL || !command_read_settings(command, command_kind_of(command, q),
+                                            SETTINGS_TO_APPLY, ret_set))
+        return NULL;
+    for (uint32_t i = 0; i < ret_set->count; i++) {
+        struct setting_permission needed =
+            command_setting_permission(command, q, ret_set->items[i].id);
+        if (!caller_require(command, needed.permissions, needed.name))
+            return NULL;
+    }
+    if (command_kind_of(command, q) == KIND_QUEUE)
+        command_protect_limits(ret_set, q->settings[SETTING_DELETE_UNUSED_SECS]);
+    return q;
+}
+
+/* Reads the new options of a subscription. The filter requires a permission on the topic, whose
+ * owner decides which messages leave it. The form requires a permission on the queue, whose
+ * consumers have to parse the messages. On failure, sends an error reply, frees the command and
+ * returns false. */
+static bool
+read_change(struct command *command,
+            struct subscription_change *change,
+            struct bytes *storage)
+{
+    const struct subscription *sub =
+        command_find_subscription(command, command->args[0]);
+    if (sub == NULL ||
+        (command_has_filter(command) &&
+         !caller_require(command, ACCESS_TO_SET, sub->topic->name)) ||
+        (command->options.form != NULL &&
+         !caller_require(command, ACCESS_TO_SET, subscription_queue_name(sub))))
+        return false;
+    *change = (struct subscription_change){sub, sub->fields.options};
+    return command_read_subscription_options(command, &change->options, storage);
+}
+
 void
 handle_set(struct command *command)
 {
-    const struct options *o = &command->options;
-    enum queue_kind noun = command_noun_kind(command);
-    struct record_settings_set set;
-    if (command->arg_count == 1 && o->kinds == NULL && o->prefix == NULL) {
-        command_fail(
-            command, EXIT_USAGE,
-            "there is nothing to change: specify SETTING=VALUE, --kinds or --prefix");
+    bool has_options = command_has_filter(command) || command->options.form != NULL;
+    struct record_settings_set set = {.count = 0};
+    struct subscription_change change = {.sub = NULL};
+    struct bytes storage = {0};
+    const struct queue *q = NULL;
+    if (command->arg_count == 1 && !has_options) {
+        command_fail(command, EXIT_USAGE,
+                     "there is nothing to change: specify SETTING=VALUE, --kinds, "
+                     "--prefix, --policy or --form");
         return;
     }
-    const struct queue *q = command_find(command, noun, command->args[0]);
-    if (q == NULL || !command_read_settings(command, command_kind_of(command, q),
-                                            SETTINGS_TO_APPLY, &set))
+    if (command->arg_count > 1 && (q = read_settings(command, &set)) == NULL)
         return;
-    for (uint32_t i = 0; i < set.count; i++) {
-        struct setting_permission needed =
-            command_setting_permission(q, set.items[i].id);
-        if (!caller_require(command, needed.permissions, needed.name))
-            return;
-    }
-    if (command_kind_of(command, q) == KIND_QUEUE)
-        command_protect_limits(&set, q->settings[SETTING_DELETE_UNUSED_SECS]);
-    if (o->kinds == NULL && o->prefix == NULL) {
-        change(command, q, &set, NULL);
+    if (!has_options && command->options.topic != NULL &&
+        command_find_subscription(command, command->args[0]) == NULL)
         return;
-    }
-    struct filter filter = q->subscription->fields.filter;
-    if (caller_require(command, ACCESS_TO_SET, q->subscription->topic->name) &&
-        command_read_filter(command, &filter))
-        change(command, q, &set, &filter);
+    if (!has_options || read_change(command, &change, &storage))
+        apply(command, q, &set, &change);
+    bytes_fini(&storage);
 }

@@ -15,8 +15,9 @@ struct setting_permission {
 };
 
 /* Returns the permissions needed to change a setting, which must apply to q. The name
- * is borrowed from q or its topic. */
-struct setting_permission command_setting_permission(const struct queue *q,
+ * is borrowed from q or one of its topics. */
+struct setting_permission command_setting_permission(const struct command *command,
+                                                     const struct queue *q,
                                                      enum setting_id id);
 
 enum settings_use {
@@ -41,9 +42,6 @@ bool command_read_settings(struct command *command,
  * this call. */
 void command_protect_limits(struct record_settings_set *set,
                             uint64_t delete_unused_secs);
-/* Updates filter from --kinds and --prefix, where present, and validates it. On
- * failure, sends an error reply, frees the command and returns false. */
-bool command_read_filter(struct command *command, struct filter *filter) MUST_USE;
 #define COMMAND_SETTING_BYTES (STORED_NAME_BYTES + 1)
 
 /* Formats a setting's value as a keyword, a number or a queue name. For

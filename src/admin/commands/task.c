@@ -23,13 +23,18 @@ estimate_ms(const struct queue_task *task)
 }
 
 static void
-put_replay(struct bytes *text,
+put_replay(struct command *command,
            struct json_writer *w,
            const struct queue *q,
            const struct queue_task *task)
 {
     char from[COMMAND_TIME_BYTES], to[COMMAND_TIME_BYTES];
+    const struct queue *topic =
+        state_queue(replica_state(command->node->replica), task->topic);
+    struct bytes *text = &command->text;
     bool is_dry = task->kind == TASK_DRY_REPLAY;
+    if (topic != NULL)
+        json_put_string(w, "topic", name_plain_text(topic->name));
     command_time(task->from_ms, from);
     command_time(task->before_ms, to);
     json_put_u64(w, "from_ms", task->from_ms);
@@ -80,7 +85,7 @@ command_put_task(struct command *command,
     bytes_printf(text, "%stask %s %s: %llu", text->size > 0 ? "\n" : "", id,
                  task_state_name(task->state), (unsigned long long)task->moved);
     if (task_is_replay(task->kind))
-        put_replay(text, w, q, task);
+        put_replay(command, w, q, task);
     else
         bytes_printf(text, " of %llu message%s of queue %s %s%s%s",
                      (unsigned long long)task->total, plural(task->total), q->name,
@@ -151,7 +156,8 @@ find_task(struct command *command, struct uuid *ret_id)
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         const struct queue_task *task = task_by_id(q, ret_id);
-        if (task != NULL && is_of_noun(command, task) && caller_may_see(command, q))
+        if (task != NULL && is_of_noun(command, task) &&
+            caller_may_see_task(command, q, task))
             return q;
     }
     command_refuse(command, FAILURE_NO_TASK,
@@ -191,19 +197,51 @@ list_of_queue(struct command *command, struct json_writer *w, const struct queue
     const struct queue_task *task;
     for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++) {
         size_t max = LIMIT_CONTROL_LINE_BYTES / (task->state == TASK_RUNNING ? 3 : 6);
-        if (command->json.size < max && is_of_noun(command, task))
+        if (command->json.size < max && is_of_noun(command, task) &&
+            caller_may_see_task(command, q, task))
             command_put_task(command, w, NULL, q, task);
     }
 }
 
+/* Returns true if the caller may see a subscription of the named queue. */
+static bool
+sees_subscription_of(const struct command *command, const char *name)
+{
+    const struct subscription *sub = subscription_first_of(
+        replica_state(command->node->replica), slice_from_text(name));
+    while (sub != NULL && !caller_may_see_subscription(command, sub))
+        sub = subscription_next_of(sub);
+    return sub != NULL;
+}
+
+/* Lists tasks for `task list` and `replay list`. It does not use command_list(), because the
+ * owner of a topic sees the replays from that topic even in a queue that is otherwise hidden. */
 void
 handle_task_list(struct command *command)
 {
-    command_list(command, "tasks", list_of_queue);
-}
-
-void
-handle_replay_list(struct command *command)
-{
-    command_list(command, "tasks", list_of_queue);
+    const struct options *o = &command->options;
+    const char *name = o->subscription != NULL ? o->subscription : o->queue;
+    const struct state *s = replica_state(command->node->replica);
+    const struct queue *only = NULL;
+    struct json_writer w;
+    if (name != NULL && sees_subscription_of(command, name))
+        only = state_queue_by_name(s, slice_from_text(name));
+    else if (name != NULL &&
+             (only = command_find(
+                  command, o->subscription != NULL ? KIND_SUBSCRIPTION : KIND_QUEUE,
+                  name)) == NULL)
+        return;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_array_begin(&w, "tasks");
+    LIST_FOREACH (node, &s->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (name == NULL || q == only)
+            list_of_queue(command, &w, q);
+    }
+    json_array_end(&w);
+    json_object_end(&w);
+    if (command->text.size == 0)
+        bytes_put_text(&command->text, "there are no tasks");
+    command_reply_query(command);
 }

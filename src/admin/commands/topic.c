@@ -1,18 +1,15 @@
-/* Implements the commands that are specific to topics and subscriptions: list, pause,
- * resume and replay start. The create, show, set and delete commands are shared with
- * queues. */
+/* Implements `topic list` and `replay start`, and the part of `topic show` that is specific to
+ * topics. The create, show, set and delete commands of topics are shared with queues. */
 #include "admin/commands/topic.h"
 
 #include "admin/authz.h"
+#include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
 #include "admin/commands/task.h"
 #include "base/plural.h"
-#include "broker/dead_letters.h"
 #include "broker/topics.h"
 
 #include <string.h>
-
-#define DAY_MS 86400000
 
 static uint64_t
 now_ms(const struct command *command)
@@ -54,6 +51,7 @@ command_show_topic(struct command *command,
                  (unsigned long long)t->end.sequence - 1, t->subscription_count,
                  (unsigned long long)archived(t), plural(archived(t)),
                  (unsigned long long)topic_archive_bytes(t), since);
+    command_show_subscribers(command, w, q);
 }
 
 static void
@@ -71,106 +69,6 @@ void
 handle_topic_list(struct command *command)
 {
     command_list(command, "topics", list_topic);
-}
-
-/* --- Subscriptions --- */
-
-static void
-put_subscription(struct json_writer *w, const struct subscription *sub)
-{
-    json_put_string(w, "subscription", sub->queue->name);
-    json_put_string(w, "topic", name_plain_text(sub->topic->name));
-    json_put_string(w, "state", subscription_state_name(sub));
-    json_put_string(w, "kinds", sub->fields.filter.kinds);
-    json_put_string(w, "prefix", sub->fields.filter.prefix);
-    json_put_u64(w, "lag", subscription_lag(sub));
-    json_put_u64(w, "missed", sub->fields.missed);
-}
-
-static void
-show_latest(struct command *command,
-            struct json_writer *w,
-            const struct queue *q,
-            enum task_kind kind)
-{
-    const struct queue_task *task;
-    for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++) {
-        if (task->kind != kind)
-            continue;
-        command_put_task(command, w, task_kind_name(kind), q, task);
-        return;
-    }
-}
-
-void
-command_show_subscription(struct command *command,
-                          struct json_writer *w,
-                          const struct queue *q)
-{
-    const struct subscription *sub = q->subscription;
-    const struct subscription_fields *f = &sub->fields;
-    bool is_today = f->day == now_ms(command) / DAY_MS;
-    uint32_t replays = is_today ? f->replays : 0;
-    uint32_t redrives = is_today ? f->redrives : 0;
-    put_subscription(w, sub);
-    json_put_u64(w, "replays_today", replays);
-    json_put_u64(w, "redrives_today", redrives);
-    bytes_printf(&command->text,
-                 "\ntopic %s, kinds %s, prefix %s"
-                 "\n%s: lag %llu, missed %llu"
-                 "\ntoday (UTC): replays %u, redrives %u",
-                 name_plain_text(sub->topic->name),
-                 f->filter.kinds[0] != '\0' ? f->filter.kinds : "(all)",
-                 f->filter.prefix[0] != '\0' ? f->filter.prefix : "(none)",
-                 subscription_state_name(sub),
-                 (unsigned long long)subscription_lag(sub),
-                 (unsigned long long)f->missed, replays, redrives);
-    show_latest(command, w, q, TASK_REPLAY);
-    show_latest(command, w, q, TASK_REDRIVE);
-}
-
-static void
-list_subscription(struct command *command, struct json_writer *w, const struct queue *q)
-{
-    if (q->subscription == NULL)
-        return;
-    json_object_begin(w, NULL);
-    put_subscription(w, q->subscription);
-    json_put_u64(w, "messages", q->counts.messages);
-    json_put_u64(w, "dead_letter",
-                 dead_letters_count(replica_state(command->node->replica), q));
-    json_object_end(w);
-}
-
-void
-handle_subscription_list(struct command *command)
-{
-    command_list(command, "subscriptions", list_subscription);
-}
-
-/* Pauses or resumes a subscription. Both require a permission on the topic, because the
- * topic's owner revokes a subscription by pausing it. */
-void
-handle_pause_or_resume(struct command *command)
-{
-    const struct queue *q = command_find(command, KIND_SUBSCRIPTION, command->args[0]);
-    struct json_writer w;
-    if (q == NULL ||
-        !caller_require(command, ACCESS_TO_SET, q->subscription->topic->name))
-        return;
-    bool is_pause = strcmp(command->argv[1], "pause") == 0;
-    unsigned code =
-        broker_set_paused(replica_broker(command->node->replica), q, is_pause);
-    if (code != 0) {
-        command_fail_code(command, code);
-        return;
-    }
-    json_write_begin(&w, &command->json);
-    list_subscription(command, &w, q);
-    bytes_printf(&command->text, "subscription %s is %s; its lag is %llu", q->name,
-                 is_pause ? "paused" : "resumed",
-                 (unsigned long long)subscription_lag(q->subscription));
-    command_reply(command);
 }
 
 /* --- Replays --- */
@@ -212,15 +110,23 @@ handle_replay_start(struct command *command)
         .rate = (uint32_t)o->rate,
         .key = slice_from_text(o->key != NULL ? o->key : ""),
     };
-    const struct queue *q = command_find(command, KIND_SUBSCRIPTION, name);
-    if (q == NULL || !caller_require(command, ACCESS_MANAGE, name) ||
-        !command_read_time(command, o->from, &spec.from_ms) ||
+    if (!caller_require(command, ACCESS_MANAGE, name))
+        return;
+    const struct subscription *sub = command_find_subscription(command, name);
+    if (sub == NULL || !command_read_time(command, o->from, &spec.from_ms) ||
         !command_read_time(command, o->to, &spec.before_ms))
         return;
+    const struct queue *q = sub->queue;
+    if (q == NULL) {
+        command_refuse(command, FAILURE_NO_QUEUE,
+                       "the queue %s does not exist: create it before the replay",
+                       name);
+        return;
+    }
+    spec.topic = sub->topic;
     unsigned code = broker_start_task(replica_broker(command->node->replica), q, &spec);
     if (code == FAILURE_RANGE)
-        command_refuse_range(command, q->subscription->topic, spec.from_ms,
-                             spec.before_ms);
+        command_refuse_range(command, spec.topic, spec.from_ms, spec.before_ms);
     else
         command_reply_start(command, q, &spec, code);
 }

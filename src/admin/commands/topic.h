@@ -1,14 +1,12 @@
-/* Formats topics and subscriptions in the replies of admin commands. Only for use in
+/* Formats topics in the replies of admin commands. Only for use in
  * src/admin/commands. */
 #ifndef HF_ADMIN_COMMANDS_TOPIC_H
 #define HF_ADMIN_COMMANDS_TOPIC_H
 
 #include "admin/args.h"
 
-/* These functions append the JSON members and text lines that the show command adds for
- * a topic or a subscription. */
+/* Appends the JSON members and text lines that the show command adds for a topic. */
 command_put_cb command_show_topic;
-command_put_cb command_show_subscription;
 /* Fails and frees the command with FAILURE_RANGE. The message gives the time range of
  * the topic's archive. to_ms is 0 if the requested range has no end. */
 void command_refuse_range(struct command *command,

@@ -119,8 +119,9 @@ static const struct list SUBSCRIPTIONS = {{"subscription", "list"},
                                            {"messages", "messages", CELL_NUMBER},
                                            {"lag", "lag", CELL_NUMBER},
                                            {"dead", "dead_letter", CELL_NUMBER},
-                                           {"missed", "missed", CELL_NUMBER}},
-                                          7};
+                                           {"missed", "missed", CELL_NUMBER},
+                                           {"form", "form", CELL_TEXT}},
+                                          8};
 
 static const struct list REPLAYS = {{"replay", "list"},
                                     "tasks",

@@ -33,11 +33,37 @@ news_create_topic(struct news *n)
     return broker_create_topic(n->w.b, &spec);
 }
 
+/* Returns options with this filter. They are valid until the next call. */
+static struct subscription_options
+options_of(struct filter filter)
+{
+    static char text[sizeof filter];
+    if (filter.kinds[0] == '\0' && filter.prefix[0] == '\0')
+        return (struct subscription_options){.language = FILTER_NONE};
+    (void)snprintf(text, sizeof text, "%s %s", filter.kinds, filter.prefix);
+    return (struct subscription_options){.language = FILTER_LABELS,
+                                         .filter = slice_from_text(text)};
+}
+
+struct subscription *
+news_subscription(struct news *n, const char *name)
+{
+    return queue_only_subscription(n->w.state, news_queue(n, name));
+}
+
+unsigned
+news_set_filter(struct news *n, struct filter filter)
+{
+    struct subscription_options options = options_of(filter);
+    return broker_set_subscription(n->w.b, news_subscription(n, "demo"), &options);
+}
+
 unsigned
 news_subscribe(struct news *n, const char *name, struct filter filter, uint64_t from_ms)
 {
-    struct subscription_spec spec = {
-        .topic = slice_from_text("news"), .filter = filter, .from_ms = from_ms};
+    struct subscription_spec spec = {.topic = slice_from_text("news"),
+                                     .options = options_of(filter),
+                                     .from_ms = from_ms};
     world_spec(&spec.queue, name);
     subscription_defaults(spec.queue.settings);
     return broker_create_subscription(n->w.b, &spec);

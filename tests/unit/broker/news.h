@@ -8,6 +8,12 @@
 
 #define HOUR_MS UINT64_C(3600000)
 
+/* The two parts of a FILTER_LABELS filter. If both are empty, there is no filter. */
+struct filter {
+    char kinds[LIMIT_KINDS_BYTES + 1];
+    char prefix[LIMIT_PATH_BYTES + 1];
+};
+
 struct news {
     struct world w;
     uint64_t read_bytes; /* The bytes read from the archive so far. */
@@ -34,6 +40,12 @@ unsigned news_subscribe(struct news *n,
                         const char *name,
                         struct filter filter,
                         uint64_t from_ms);
+
+/* Returns the leader's only subscription of the queue with this name. */
+struct subscription *news_subscription(struct news *n, const char *name);
+
+/* Changes the filter of "demo" and returns the result code. */
+unsigned news_set_filter(struct news *n, struct filter filter);
 
 /* Publishes one message without committing it, and returns the result code. */
 unsigned

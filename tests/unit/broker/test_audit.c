@@ -353,12 +353,13 @@ START_TEST(N1_a_trimmed_archive_and_missed_messages_are_notified)
 {
     struct world w;
     begin_subscription(&w);
-    ck_assert_uint_eq(broker_set_paused(w.b, world_queue(&w), true), 0);
+    broker_set_paused(w.b, queue_only_subscription(w.state, world_queue(&w)), true);
     publish(&w);
     advance(&w, 3600000); /* The next publish starts a new segment. */
     publish(&w);
-    broker_drop_segments(w.b, world_queue(&w)->subscription->topic->number, 2);
-    ck_assert_uint_eq(broker_set_paused(w.b, world_queue(&w), false), 0);
+    broker_drop_segments(
+        w.b, queue_only_subscription(w.state, world_queue(&w))->topic->number, 2);
+    broker_set_paused(w.b, queue_only_subscription(w.state, world_queue(&w)), false);
     advance(&w, 1);
     advance(&w, 1);
     expect(notifications(&w), 1, "{'count':2,'total':2}");

@@ -28,7 +28,7 @@ set_space(int64_t above_margin_bytes)
 static void
 set_paused(const char *name, bool is_paused)
 {
-    ck_assert_uint_eq(broker_set_paused(n.w.b, news_queue(&n, name), is_paused), 0);
+    broker_set_paused(n.w.b, news_subscription(&n, name), is_paused);
 }
 
 static void

@@ -10,13 +10,17 @@
 #include <stdio.h>
 #include <string.h>
 
-#define MIB (1u << 20)
+#define MIB          (1u << 20)
+/* A request of this size fits in an entry only if the topic has few subscriptions. */
+#define LARGE_BYTES  (7 * MIB + MIB / 4)
+/* A lower bound on the records that mark all subscriptions of a full topic as behind. */
+#define BEHIND_BYTES (150 * LIMIT_SUBSCRIPTIONS)
 
 static struct news n;
 static uint16_t gateway;
 static uint32_t last_number;
 
-/* A filter whose SUBSCRIPTION_SET records have the maximum size. */
+/* A filter for the longest labels. */
 static struct filter longest;
 
 static void
@@ -52,13 +56,14 @@ commit_and_measure(void)
     return max_bytes;
 }
 
-/* Fills the topic with subscriptions that are full after one message. */
+/* Fills the topic with subscriptions that are full after one message. Their names have the
+ * maximum length. */
 static void
 add_small_subscriptions(void)
 {
     for (int i = 1; i < LIMIT_SUBSCRIPTIONS; i++) {
-        char name[16];
-        (void)snprintf(name, sizeof name, "s%d", i);
+        char name[LIMIT_QUEUE_NAME_BYTES + 1];
+        (void)snprintf(name, sizeof name, "%0116d", i);
         ck_assert_uint_eq(news_subscribe(&n, name, longest, 0), 0);
         news_set(&n, name, SETTING_MAX_MESSAGES, 1);
     }
@@ -138,8 +143,8 @@ START_TEST(a_batch_that_does_not_fit_with_its_fan_out_changes_nothing)
 {
     add_small_subscriptions();
     uint64_t digest = state_digest(n.w.state);
-    ck_assert_uint_eq(send_batch(7 * MIB, API_IS_ATOMIC), FAILURE_REQUEST_SIZE);
-    ck_assert_uint_eq(send_batch(7 * MIB, 0), FAILURE_REQUEST_SIZE);
+    ck_assert_uint_eq(send_batch(LARGE_BYTES, API_IS_ATOMIC), FAILURE_REQUEST_SIZE);
+    ck_assert_uint_eq(send_batch(LARGE_BYTES, 0), FAILURE_REQUEST_SIZE);
     ck_assert_uint_lt(commit_and_measure(), 100);
     ck_assert_uint_eq(state_digest(n.w.state), digest);
     ck_assert_uint_eq(news_queue(&n, "demo")->counts.messages, 0);
@@ -148,21 +153,22 @@ END_TEST
 
 START_TEST(the_same_batch_fits_if_the_topic_has_few_subscriptions)
 {
-    ck_assert_uint_eq(send_batch(7 * MIB, API_IS_ATOMIC), 0);
+    ck_assert_uint_eq(send_batch(LARGE_BYTES, API_IS_ATOMIC), 0);
     ck_assert_uint_gt(commit_and_measure(), 7 * MIB);
 }
 END_TEST
 
 START_TEST(the_largest_admitted_batch_fits_in_a_nearly_full_entry)
 {
-    size_t total_bytes = 7 * MIB;
+    size_t total_bytes = LARGE_BYTES;
     add_small_subscriptions();
     fill_open_batch();
     while (send_batch(total_bytes, 0) == FAILURE_REQUEST_SIZE)
         total_bytes -= 16384;
     /* SQS and AMQP accept 1 MiB, and escaping can make that six times as long. */
     ck_assert_uint_gt(total_bytes, 6 * MIB + MIB / 4);
-    ck_assert_uint_gt(commit_and_measure(), total_bytes + MIB);
+    ck_assert_uint_gt(commit_and_measure(),
+                      total_bytes + LIMIT_ENTRY_CLOSE_BYTES + BEHIND_BYTES);
 }
 END_TEST
 
@@ -171,9 +177,9 @@ START_TEST(a_single_message_counts_its_fan_out)
     add_small_subscriptions();
     log_in_publisher();
     ck_assert_uint_eq(publish(1, 0), 0);
-    ck_assert_uint_eq(publish(7 * MIB, 0), FAILURE_REQUEST_SIZE);
-    ck_assert_uint_eq(publish(6 * MIB, 0), 0);
-    ck_assert_uint_gt(commit_and_measure(), 7 * MIB);
+    ck_assert_uint_eq(publish(LARGE_BYTES, 0), FAILURE_REQUEST_SIZE);
+    ck_assert_uint_eq(publish(7 * MIB, 0), 0);
+    ck_assert_uint_gt(commit_and_measure(), 7 * MIB + BEHIND_BYTES);
 }
 END_TEST
 

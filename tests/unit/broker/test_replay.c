@@ -34,11 +34,9 @@ expect(enum task_state state, uint64_t moved, unsigned failure)
 static void
 archive(int count)
 {
-    ck_assert_uint_eq(
-        broker_set_filter(n.w.b, world_queue(&n.w), &(struct filter){"x", ""}), 0);
+    ck_assert_uint_eq(news_set_filter(&n, (struct filter){"x", ""}), 0);
     news_publish_many(&n, count);
-    ck_assert_uint_eq(
-        broker_set_filter(n.w.b, world_queue(&n.w), &(struct filter){"", ""}), 0);
+    ck_assert_uint_eq(news_set_filter(&n, (struct filter){"", ""}), 0);
 }
 
 static void

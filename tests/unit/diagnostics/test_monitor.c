@@ -49,6 +49,14 @@ teardown(void)
 }
 
 static bool
+sees_subscription_cb(const void *ctx, const struct subscription *sub)
+{
+    (void)ctx;
+    (void)sub;
+    return true;
+}
+
+static bool
 always_cb(const void *ctx, const struct queue *q)
 {
     (void)ctx;
@@ -65,7 +73,8 @@ new_report(void)
                              .broker = w.b,
                              .now_ms = broker_cluster_time_ms(w.b),
                              .can_see_cb = always_cb,
-                             .can_read_cb = always_cb};
+                             .can_read_cb = always_cb,
+                             .can_see_subscription_cb = sees_subscription_cb};
     bytes_clear(&out);
     json_write_begin(&report.w, &out);
     return &report;

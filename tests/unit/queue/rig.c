@@ -398,9 +398,18 @@ rig_sample(enum record_type type)
         record.reason.text = slice_from_text("?"); /* The shortest valid text. */
     } else if (type == RECORD_DEDUPS_FORGET || type == RECORD_TOPIC_TRIM) {
         record.count = 12;
-    } else if (type == RECORD_SUBSCRIPTION_SET) {
+    } else if (type == RECORD_SUBSCRIPTION_SET || type == RECORD_SUBSCRIPTION_SEEK ||
+               type == RECORD_SUBSCRIPTION_DELETE) {
         record.subscription = (struct subscription_fields){
-            .topic = 3, .is_behind = true, .filter = {"a,b", "news/"}};
+            .queue = slice_from_text("q"),
+            .id.b[UUID_SIZE - 1] = 4,
+            .slot = 3,
+            .options = {.language = 1, .filter = slice_from_text("a,b news/")},
+            .position.is_behind = true};
+    } else if (type == RECORD_MATCHES) {
+        record.matches = slice_from_text("\5");
+    } else if (type == RECORD_DAILY_TASKS) {
+        record.daily_tasks = (struct daily_tasks){20000, 1, 2};
     } else if (type == RECORD_PRODUCER_SET || type == RECORD_PRODUCER_DELETE) {
         record.producer = (struct record_producer){.id.b = {1}, .generation = 2};
     } else if (type == RECORD_FEED) {

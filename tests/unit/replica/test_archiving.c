@@ -153,7 +153,7 @@ START_TEST(a_node_evicts_unreceived_messages_only_if_a_majority_keeps_them)
     publish(0);
     ck_assert_uint_eq(broker_create_subscription(b, &spec), 0);
     const struct queue *q = state_queue_or_topic(b->state, spec.queue.name);
-    ck_assert_uint_eq(broker_set_paused(b, q, true), 0);
+    broker_set_paused(b, queue_only_subscription(b->state, q), true);
     publish(7);
     three_run(&t, 2 * STORAGE_STALLED_MS);
     for (int i = 0; i < _i; i++)

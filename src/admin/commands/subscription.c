@@ -1,0 +1,634 @@
+/* Implements the commands that act on a subscription and not on its queue: bind, unbind, list,
+ * show, pause and resume.
+ *
+ * A command names a subscription by its queue, and adds --topic if the queue has several. The
+ * commands create, declare and delete also create or delete the queue (create.c, queue.c), and
+ * set also changes the queue's settings (settings.c). holdfast-topics(7) lists the permissions. */
+#include "admin/commands/subscription.h"
+
+#include "admin/authz.h"
+#include "admin/commands/table.h"
+#include "admin/commands/task.h"
+#include "admin/commands/topic.h"
+#include "base/text.h"
+#include "broker/dead_letters.h"
+#include "broker/topics.h"
+
+#include <string.h>
+
+#define DAY_MS            86400000
+/* `subscription list` omits further subscriptions when its JSON has reached this size, because a
+ * forwarded reply must fit in one frame. */
+#define LIST_MAX_BYTES    (LIMIT_CONTROL_LINE_BYTES * 3 / 4)
+/* The text of a reply shows this much of a filter policy. The JSON of a show command has all of
+ * it. */
+#define POLICY_TEXT_BYTES 4096
+
+static const struct state *
+state_of(const struct command *command)
+{
+    return replica_state(command->node->replica);
+}
+
+static struct broker *
+broker_of(const struct command *command)
+{
+    return replica_broker(command->node->replica);
+}
+
+static const char *
+topic_name_of(const struct subscription *sub)
+{
+    return name_plain_text(sub->topic->name);
+}
+
+/* --- Lookups --- */
+
+/* Returns `sub` if the caller may see it, or else the next such subscription of the same queue.
+ * Returns NULL if there is none. */
+static const struct subscription *
+skip_hidden(const struct command *command, const struct subscription *sub)
+{
+    while (sub != NULL && !caller_may_see_subscription(command, sub))
+        sub = subscription_next_of(sub);
+    return sub;
+}
+
+static const struct subscription *
+first_visible(const struct command *command, const char *queue)
+{
+    return skip_hidden(
+        command, subscription_first_of(state_of(command), slice_from_text(queue)));
+}
+
+static const struct subscription *
+next_visible(const struct command *command, const struct subscription *sub)
+{
+    return skip_hidden(command, subscription_next_of(sub));
+}
+
+/* Returns the subscription of the queue to the named topic, or NULL. Checks no permission. */
+static const struct subscription *
+find_pair(const struct command *command, const char *queue, const char *topic_name)
+{
+    const struct queue *topic =
+        state_topic_by_name(state_of(command), slice_from_text(topic_name));
+    return topic != NULL ? subscription_find(topic, slice_from_text(queue)) : NULL;
+}
+
+static const struct subscription *
+find_with_topic(struct command *command, const char *queue, const char *topic)
+{
+    char buffer[STORED_NAME_BYTES + 1];
+    if (!caller_has(command, ACCESS_TO_SEE,
+                    command_stored_name(KIND_TOPIC, topic, buffer)) &&
+        !caller_require(command, ACCESS_TO_SEE, queue))
+        return NULL;
+    const struct subscription *sub = find_pair(command, queue, topic);
+    if (sub == NULL)
+        command_refuse(command, FAILURE_NO_SUBSCRIPTION,
+                       "there is no subscription of the queue '%s' to the topic '%s'",
+                       queue, topic);
+    return sub;
+}
+
+const struct subscription *
+command_find_subscription(struct command *command, const char *queue)
+{
+    if (command->options.topic != NULL)
+        return find_with_topic(command, queue, command->options.topic);
+    const struct subscription *sub = first_visible(command, queue);
+    const struct subscription *other = sub != NULL ? next_visible(command, sub) : NULL;
+    if (other != NULL) {
+        command_fail(command, EXIT_USAGE,
+                     "the queue %s is bound to several topics, such as %s and %s: "
+                     "select one with --topic",
+                     queue, topic_name_of(sub), topic_name_of(other));
+        return NULL;
+    }
+    if (sub == NULL && caller_require(command, ACCESS_TO_SEE, queue))
+        command_refuse(
+            command, FAILURE_NO_SUBSCRIPTION,
+            "there is no subscription '%s': no queue of that name is bound to a topic",
+            queue);
+    return sub;
+}
+
+/* --- Options --- */
+
+bool
+command_has_filter(const struct command *command)
+{
+    const struct options *o = &command->options;
+    return o->kinds != NULL || o->prefix != NULL || o->policy != NULL ||
+           o->policy_scope != NULL;
+}
+
+static struct slice
+given_or(const char *given, struct slice otherwise)
+{
+    return given != NULL ? slice_from_text(given) : otherwise;
+}
+
+/* Replaces the filter in `options`. A part of the filter for which the command has no option
+ * keeps its value, unless the command changes between labels and a policy. Returns a static error
+ * text if the options contradict each other, and otherwise NULL. */
+static const char *
+merge_filter(const struct options *o,
+             struct subscription_options *options,
+             struct bytes *storage)
+{
+    const struct filter_parts old = filter_parts_of(options);
+    if (o->kinds != NULL || o->prefix != NULL) {
+        struct slice kinds = given_or(o->kinds, old.kinds);
+        struct slice prefix = given_or(o->prefix, old.prefix);
+        if (o->policy != NULL || o->policy_scope != NULL)
+            return "a filter policy cannot be combined with --kinds or --prefix";
+        if (kinds.size + prefix.size > 0)
+            filter_labels_put(kinds, prefix, storage);
+        options->language = FILTER_LABELS;
+        options->filter = slice_of(storage->data, storage->size);
+    } else {
+        const char *scope =
+            o->policy_scope != NULL ? o->policy_scope : old.policy_scope;
+        if (o->policy == NULL && old.policy.size == 0)
+            return "--policy-scope requires a filter policy: specify it with --policy";
+        options->language =
+            strcmp(scope, "body") == 0 ? FILTER_SNS_BODY : FILTER_SNS_ATTRIBUTES;
+        options->filter = given_or(o->policy, old.policy);
+    }
+    if (options->filter.size == 0)
+        options->language = FILTER_NONE;
+    return NULL;
+}
+
+/* Compiles the filter to validate it. On failure, sends an error reply, frees the command and
+ * returns false. */
+static bool
+check_filter(struct command *command, const struct subscription_options *options)
+{
+    struct filter_error error;
+    if (options->language == FILTER_NONE)
+        return true;
+    struct predicate *predicate =
+        predicate_compile(options->language, options->filter, &error);
+    bool is_valid = predicate != NULL;
+    predicate_put(predicate);
+    if (!is_valid && options->language == FILTER_LABELS)
+        command_refuse(
+            command, FAILURE_TOPIC_FILTER,
+            "invalid filter: each kind must have 1 to %d characters, the list "
+            "of kinds at most %d, and the prefix at most %d; use printable "
+            "ASCII except space, comma, quote and backslash",
+            LIMIT_KIND_BYTES, LIMIT_KINDS_BYTES, LIMIT_PATH_BYTES);
+    else if (!is_valid)
+        command_refuse(command, FAILURE_TOPIC_FILTER, "invalid filter policy: %s",
+                       error.text);
+    return is_valid;
+}
+
+bool
+command_read_subscription_options(struct command *command,
+                                  struct subscription_options *options,
+                                  struct bytes *storage)
+{
+    const struct options *o = &command->options;
+    for (enum delivery_form form = FORM_NATIVE; o->form != NULL && form <= FORM_SNS;
+         form++)
+        if (strcmp(o->form, delivery_form_name(form)) == 0)
+            options->form = (uint8_t)form;
+    if (!command_has_filter(command))
+        return true;
+    const char *error = merge_filter(o, options, storage);
+    if (error != NULL)
+        command_fail(command, EXIT_USAGE, "%s", error);
+    return error == NULL && check_filter(command, options);
+}
+
+const struct queue *
+command_read_topic(struct command *command, uint64_t *ret_from_ms)
+{
+    const struct options *o = &command->options;
+    char buffer[STORED_NAME_BYTES + 1];
+    if (!caller_require(command, ACCESS_TO_SET,
+                        command_stored_name(KIND_TOPIC, o->topic, buffer)) ||
+        !command_read_time(command, o->from, ret_from_ms))
+        return NULL;
+    return command_find(command, KIND_TOPIC, o->topic);
+}
+
+void
+command_compare_option(struct command *command,
+                       struct json_writer *w,
+                       const char *name,
+                       const char *requested,
+                       struct slice actual)
+{
+    if (requested == NULL || slice_equal(slice_from_text(requested), actual))
+        return;
+    actual = utf8_prefix(actual, POLICY_TEXT_BYTES);
+    json_put_text(w, name, actual);
+    bytes_printf(&command->text, "\n%-28s remains '%.*s'", name, (int)actual.size,
+                 (const char *)actual.data);
+}
+
+void
+command_compare_subscription(struct command *command,
+                             struct json_writer *w,
+                             const struct subscription *sub)
+{
+    const struct options *o = &command->options;
+    const struct filter_parts parts = filter_parts_of(&sub->fields.options);
+    command_compare_option(command, w, "kinds", o->kinds, parts.kinds);
+    command_compare_option(command, w, "prefix", o->prefix, parts.prefix);
+    command_compare_option(command, w, "policy", o->policy, parts.policy);
+    command_compare_option(command, w, "policy-scope", o->policy_scope,
+                           slice_from_text(parts.policy_scope));
+    command_compare_option(
+        command, w, "form", o->form,
+        slice_from_text(delivery_form_name(sub->fields.options.form)));
+}
+
+/* --- Descriptions --- */
+
+/* Appends a filter policy as one line. Control characters become spaces, because a client wrote
+ * the policy and the text is printed on a terminal. */
+static void
+put_policy_line(struct bytes *text, struct slice policy, size_t max_bytes)
+{
+    struct slice shown = utf8_prefix(policy, max_bytes);
+    for (size_t i = 0; i < shown.size; i++)
+        bytes_put_u8(
+            text, shown.data[i] < ' ' || shown.data[i] == 0x7f ? ' ' : shown.data[i]);
+    if (shown.size < policy.size)
+        bytes_put_text(text, "...");
+}
+
+static void
+describe_options(struct bytes *text,
+                 const struct subscription_options *options,
+                 size_t policy_bytes)
+{
+    const struct filter_parts parts = filter_parts_of(options);
+    struct slice kinds = parts.kinds.size > 0 ? parts.kinds : slice_from_text("(all)");
+    struct slice prefix =
+        parts.prefix.size > 0 ? parts.prefix : slice_from_text("(none)");
+    bytes_printf(text, "form %s, ", delivery_form_name(options->form));
+    if (parts.policy.size == 0) {
+        bytes_printf(text, "kinds %.*s, prefix %.*s", (int)kinds.size,
+                     (const char *)kinds.data, (int)prefix.size,
+                     (const char *)prefix.data);
+        return;
+    }
+    bytes_printf(text, "policy on the %s ", parts.policy_scope);
+    put_policy_line(text, parts.policy, policy_bytes);
+}
+
+void
+command_describe_options(struct command *command,
+                         const struct subscription_options *options)
+{
+    describe_options(&command->text, options, POLICY_TEXT_BYTES);
+}
+
+/* Appends two lines about a subscription. The first line names its queue if is_of_topic is set,
+ * and otherwise its topic. */
+static void
+describe(struct bytes *text,
+         const struct subscription *sub,
+         bool is_of_topic,
+         size_t policy_bytes)
+{
+    struct slice fallback = sub->fields.options.fallback;
+    bytes_printf(text, "\n%s %s, ", is_of_topic ? "queue" : "topic",
+                 is_of_topic ? subscription_queue_name(sub) : topic_name_of(sub));
+    describe_options(text, &sub->fields.options, policy_bytes);
+    bytes_printf(text, "\n  %s: lag %llu, missed %llu", subscription_state_name(sub),
+                 (unsigned long long)subscription_lag(sub),
+                 (unsigned long long)sub->fields.position.missed);
+    if (fallback.size > 0)
+        bytes_printf(text, ", fallback queue %.*s", (int)fallback.size,
+                     (const char *)fallback.data);
+    if (sub->queue == NULL)
+        bytes_put_text(text, "; the queue does not exist");
+}
+
+/* Writes a subscription as a JSON object. The object includes the counters of the queue if the
+ * caller may see that queue. */
+static void
+put_row(const struct command *command,
+        struct json_writer *w,
+        const struct subscription *sub)
+{
+    json_object_begin(w, NULL);
+    subscription_put(w, sub, POLICY_LISTED_BYTES);
+    if (sub->queue != NULL && caller_may_see(command, sub->queue)) {
+        json_put_u64(w, "messages", sub->queue->counts.messages);
+        json_put_u64(w, "dead_letter",
+                     dead_letters_count(state_of(command), sub->queue));
+    }
+    json_object_end(w);
+}
+
+/* Ends the array "bindings" of a show command, in which `count` subscriptions belong. */
+static void
+end_bindings(struct command *command, struct json_writer *w, uint32_t count)
+{
+    json_array_end(w);
+    json_put_u64(w, "binding_count", count);
+    if (count > SUBSCRIPTIONS_LISTED)
+        bytes_printf(&command->text, "\nand %u more: see 'subscription list'",
+                     count - SUBSCRIPTIONS_LISTED);
+}
+
+void
+command_show_subscribers(struct command *command,
+                         struct json_writer *w,
+                         const struct queue *q)
+{
+    const struct topic *t = q->topic;
+    json_array_begin(w, "bindings");
+    for (uint32_t i = 0; i < t->subscription_count && i < SUBSCRIPTIONS_LISTED; i++) {
+        put_row(command, w, t->subscriptions[i]);
+        describe(&command->text, t->subscriptions[i], true, POLICY_LISTED_BYTES);
+    }
+    end_bindings(command, w, t->subscription_count);
+}
+
+/* Adds the newest task of one kind that the caller may see. If `only` is not NULL, replays of
+ * other subscriptions are skipped. */
+static void
+show_latest(struct command *command,
+            struct json_writer *w,
+            const struct queue *q,
+            const struct subscription *only,
+            enum task_kind kind)
+{
+    const struct queue_task *task;
+    for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++) {
+        if (task->kind != kind || !caller_may_see_task(command, q, task) ||
+            (only != NULL && kind == TASK_REPLAY && task->topic != only->topic->number))
+            continue;
+        command_put_task(command, w, task_kind_name(kind), q, task);
+        return;
+    }
+}
+
+static void
+show_tasks(struct command *command,
+           struct json_writer *w,
+           const struct queue *q,
+           const struct subscription *only)
+{
+    bool is_today =
+        q->daily_tasks.day == broker_cluster_time_ms(broker_of(command)) / DAY_MS;
+    uint32_t replays = is_today ? q->daily_tasks.replays : 0;
+    uint32_t redrives = is_today ? q->daily_tasks.redrives : 0;
+    json_put_u64(w, "replays_today", replays);
+    json_put_u64(w, "redrives_today", redrives);
+    bytes_printf(&command->text, "\ntoday (UTC): replays %u, redrives %u", replays,
+                 redrives);
+    show_latest(command, w, q, only, TASK_REPLAY);
+    show_latest(command, w, q, only, TASK_REDRIVE);
+}
+
+void
+command_show_subscriptions(struct command *command,
+                           struct json_writer *w,
+                           const struct queue *q,
+                           const struct subscription *only)
+{
+    const struct subscription *sub = first_visible(command, q->name);
+    uint32_t count = 0;
+    if (only == NULL && sub != NULL && next_visible(command, sub) == NULL)
+        only = sub;
+    if (only != NULL) {
+        subscription_put(w, only, FILTER_TEXT_BYTES);
+        describe(&command->text, only, false, POLICY_TEXT_BYTES);
+    }
+    json_array_begin(w, "bindings");
+    for (; sub != NULL; sub = next_visible(command, sub)) {
+        if ((only != NULL && sub != only) || count++ >= SUBSCRIPTIONS_LISTED)
+            continue;
+        put_row(command, w, sub);
+        if (only == NULL)
+            describe(&command->text, sub, false, POLICY_LISTED_BYTES);
+    }
+    end_bindings(command, w, count);
+    show_tasks(command, w, q, only);
+}
+
+void
+handle_subscription_show(struct command *command)
+{
+    const struct subscription *sub =
+        command_find_subscription(command, command->args[0]);
+    struct json_writer w;
+    if (sub == NULL)
+        return;
+    if (sub->queue != NULL && caller_may_see(command, sub->queue)) {
+        command_reply_show(command, sub->queue, sub);
+        return;
+    }
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    subscription_put(&w, sub, FILTER_TEXT_BYTES);
+    json_object_end(&w);
+    bytes_printf(&command->text, "subscription %s", subscription_queue_name(sub));
+    describe(&command->text, sub, false, POLICY_TEXT_BYTES);
+    command_reply_query(command);
+}
+
+/* --- list --- */
+
+/* The reply to `subscription list` while it is being written. */
+struct subscription_list {
+    struct command *command;
+    struct json_writer w;
+    uint64_t listed;
+    uint64_t omitted;
+};
+
+static void
+list_one(struct subscription_list *list, const struct subscription *sub)
+{
+    if (sub == NULL || !caller_may_see_subscription(list->command, sub))
+        return;
+    if (list->command->json.size >= LIST_MAX_BYTES) {
+        list->omitted++;
+        return;
+    }
+    put_row(list->command, &list->w, sub);
+    list->listed++;
+}
+
+static void
+list_of_topic(struct subscription_list *list, const struct queue *topic)
+{
+    const char *queue = list->command->options.queue;
+    if (queue != NULL)
+        list_one(list, subscription_find(topic, slice_from_text(queue)));
+    for (uint32_t i = 0; queue == NULL && i < topic->topic->subscription_count; i++)
+        list_one(list, topic->topic->subscriptions[i]);
+}
+
+void
+handle_subscription_list(struct command *command)
+{
+    const struct options *o = &command->options;
+    struct subscription_list list = {.command = command};
+    const struct queue *topic = NULL;
+    if (o->topic != NULL &&
+        (topic = command_find(command, KIND_TOPIC, o->topic)) == NULL)
+        return;
+    /* A subscription can name a queue that does not exist, so the queue is looked up only to
+     * explain an empty result. */
+    if (topic == NULL && o->queue != NULL && first_visible(command, o->queue) == NULL &&
+        command_find(command, KIND_QUEUE, o->queue) == NULL)
+        return;
+    json_write_begin(&list.w, &command->json);
+    json_object_begin(&list.w, NULL);
+    json_array_begin(&list.w, "subscriptions");
+    LIST_FOREACH (node, &state_of(command)->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (q->topic != NULL && (topic == NULL || q == topic))
+            list_of_topic(&list, q);
+    }
+    json_array_end(&list.w);
+    if (list.omitted > 0) {
+        bytes_printf(&command->text,
+                     "%llu more subscriptions are not listed: narrow the list with "
+                     "--topic or --queue",
+                     (unsigned long long)list.omitted);
+        json_put_text(&list.w, "note",
+                      slice_of(command->text.data, command->text.size));
+    } else if (list.listed == 0) {
+        bytes_put_text(&command->text, "there are no subscriptions");
+    }
+    json_object_end(&list.w);
+    command_reply_query(command);
+}
+
+/* --- Changes --- */
+
+static void
+reply_already_bound(struct command *command, const struct subscription *sub)
+{
+    struct json_writer w;
+    bytes_printf(
+        &command->text,
+        "queue %s is already bound to topic %s, and the subscription is unchanged",
+        subscription_queue_name(sub), topic_name_of(sub));
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_bool(&w, "created", false);
+    json_object_begin(&w, "differences");
+    command_compare_subscription(command, &w, sub);
+    json_object_end(&w);
+    json_object_end(&w);
+    command_reply(command);
+}
+
+/* Returns the queue that the bind command names if the caller may bind it. On failure, sends an
+ * error reply, frees the command and returns NULL. */
+static const struct queue *
+find_bindable(struct command *command)
+{
+    const char *name = command->args[0];
+    const struct queue *q =
+        state_queue_by_name(state_of(command), slice_from_text(name));
+    if (!caller_require(command, ACCESS_TO_SET, name))
+        return NULL;
+    if (q == NULL || q->topic != NULL)
+        command_refuse(
+            command, FAILURE_NO_QUEUE,
+            "there is no queue '%s': create it first, or use 'subscription create'",
+            name);
+    else if (command_kind_of(command, q) == KIND_DLQ)
+        command_fail(command, EXIT_USAGE,
+                     "%s is the dead-letter queue of a subscription, and cannot be "
+                     "bound to a topic",
+                     name);
+    /* The administrators of the topic gain control over a dedicated queue
+     * (caller_controlling_topic()), so only an administrator of that queue may bind it. */
+    else if (!q->is_dedicated || caller_require(command, ACCESS_ADMIN, name))
+        return q;
+    return NULL;
+}
+
+static void
+bind_queue(struct command *command, struct bytes *storage)
+{
+    struct subscription_options options = {.form = FORM_NATIVE};
+    uint64_t from_ms = 0;
+    const struct queue *q = find_bindable(command);
+    const struct queue *topic =
+        q != NULL ? command_read_topic(command, &from_ms) : NULL;
+    if (topic == NULL || !command_read_subscription_options(command, &options, storage))
+        return;
+    unsigned code = broker_bind(broker_of(command), topic, slice_from_text(q->name),
+                                &options, from_ms);
+    if (code == FAILURE_RANGE) {
+        command_refuse_range(command, topic, from_ms, 0);
+    } else if (code != 0) {
+        command_fail_code(command, code);
+    } else {
+        bytes_put_text(&command->json, "{\"created\":true,\"differences\":{}}");
+        bytes_printf(&command->text, "queue %s is bound to topic %s", q->name,
+                     name_plain_text(topic->name));
+        command_reply(command);
+    }
+}
+
+/* Binding is a declaration: an application can repeat it at each start, with an access key that
+ * only consumes from the queue. */
+void
+handle_subscription_bind(struct command *command)
+{
+    const char *name = command->args[0];
+    const struct subscription *sub = find_pair(command, name, command->options.topic);
+    struct bytes storage = {0};
+    if (sub != NULL && caller_has(command, ACCESS_ANY, name))
+        reply_already_bound(command, sub);
+    else
+        bind_queue(command, &storage);
+    bytes_fini(&storage);
+}
+
+void
+handle_subscription_unbind(struct command *command)
+{
+    const struct subscription *sub =
+        command_find_subscription(command, command->args[0]);
+    if (sub == NULL)
+        return;
+    if (!(caller_has(command, ACCESS_TO_SET, sub->topic->name)
+              ? caller_require(command, ACCESS_TO_SET, sub->topic->name)
+              : caller_require(command, ACCESS_ADMIN, subscription_queue_name(sub))))
+        return;
+    bytes_printf(&command->text, "queue %s is unbound from topic %s",
+                 subscription_queue_name(sub), topic_name_of(sub));
+    broker_unbind(broker_of(command), sub);
+    command_reply(command);
+}
+
+/* Pauses or resumes a subscription. Both require a permission on the topic, because the
+ * topic's owner revokes a subscription by pausing it. */
+void
+handle_pause_or_resume(struct command *command)
+{
+    const struct subscription *sub =
+        command_find_subscription(command, command->args[0]);
+    struct json_writer w;
+    if (sub == NULL || !caller_require(command, ACCESS_TO_SET, sub->topic->name))
+        return;
+    bool is_pause = strcmp(command->argv[1], "pause") == 0;
+    broker_set_paused(broker_of(command), sub, is_pause);
+    json_write_begin(&w, &command->json);
+    put_row(command, &w, sub);
+    bytes_printf(&command->text,
+                 "subscription %s is %s; its lag behind topic %s is %llu",
+                 subscription_queue_name(sub), is_pause ? "paused" : "resumed",
+                 topic_name_of(sub), (unsigned long long)subscription_lag(sub));
+    command_reply(command);
+}

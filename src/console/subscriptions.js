@@ -1,0 +1,125 @@
+// The parts that show and change subscriptions. The topic screen and the queue screen share them.
+import { runCommand, may, maySee } from "./api.js";
+import { h } from "./dom.js";
+import { capitalize, count, number, route, topicName } from "./format.js";
+import { amount, button, confirmAction, field, form, section, selectField, table } from "./parts.js";
+import { openReplayDialog } from "./replay.js";
+import { action, closeDialog, openDialog, showToast } from "./screen.js";
+
+const FORM_TEXTS = { raw: "Raw SNS delivery", sns: "Delivered in the SNS envelope" };
+
+export const ownsTopic = (topic) => may(topicName(topic), "manage", "admin");
+
+function filterText({ kinds, prefix, policy, policy_scope }) {
+  if (policy) return [`Filter policy on the ${policy_scope}: `, h("code", policy)];
+  const conditions = [kinds && `kinds ${kinds}`, prefix && `subject prefix ${prefix}`];
+  return capitalize(conditions.filter(Boolean).join("; ") || "all messages");
+}
+
+/** Returns the lines that describe a subscription's filter, delivery form and state. */
+export const subscriptionNotes = (row) => [
+  h("small", filterText(row)),
+  FORM_TEXTS[row.form] && h("small", FORM_TEXTS[row.form]),
+  row.queue_missing && h("small.warn", "The queue does not exist."),
+  row.state !== "live" && h("small.warn", `${capitalize(row.state)}, ${count(row.lag, "message")} behind`),
+];
+
+/** Returns the form fields for a subscription's filter and delivery form. */
+export const subscriptionFields = () => [
+  field("Kind filter", { name: "kinds" }, "For example, article,photo. Leave empty to receive all kinds."),
+  field("Subject prefix", { name: "prefix" }, "For example, news/sport. Leave empty to receive all subjects."),
+  field("SNS filter policy", { name: "policy" }, 'For example, {"region":["eu"]}. Use it instead of the filters above.'),
+  h(
+    "div.pair",
+    selectField("Policy scope", { name: "policy-scope" }, ["attributes", "body"]),
+    selectField("Delivery form", { name: "form" }, ["native", "raw", "sns"]),
+  ),
+];
+
+/** Returns the values of subscriptionFields() without the policy scope if no policy was entered. */
+export const withoutUnusedScope = (values) => (values.policy ? values : { ...values, "policy-scope": undefined });
+
+/** Opens the dialog that binds a queue to a topic. `given` has either the queue's `name` or the `topic`. */
+export function openBindDialog(given) {
+  async function bind(values) {
+    const request = { ...given, ...withoutUnusedScope(values) };
+    const { created } = await runCommand("subscription/bind", request);
+    closeDialog();
+    showToast(`${request.name} ${created ? "now receives" : "was already subscribed to"} the topic ${request.topic}.`);
+  }
+  const [label, name] = given.topic ? ["Queue", "name"] : ["Topic", "topic"];
+  openDialog({
+    title: given.topic ? `Bind a queue to ${given.topic}` : `Bind ${given.name} to a topic`,
+    view: () => form("Bind", bind, field(label, { name, required: true, autofocus: true }), subscriptionFields()),
+  });
+}
+
+function pauseButton({ subscription: name, topic, state }, label) {
+  const resume = action(async () => {
+    await runCommand("subscription/resume", { name, topic });
+    showToast(`Resumed ${name}.`);
+  });
+  const confirmation = {
+    title: `Pause ${name}?`,
+    text: `The queue stops receiving messages from ${topic}, and the tasks of the subscription are stopped. When you resume the subscription, it catches up on the messages that are still in the archive.`,
+    verb: "Pause",
+    async work() {
+      await runCommand("subscription/pause", { name, topic });
+      return `${name} is paused.`;
+    },
+  };
+  if (state === "paused") return button("Resume", resume, { "aria-label": `Resume ${label}` });
+  return button("Pause", () => confirmAction(confirmation), { "aria-label": `Pause ${label}` });
+}
+
+function unbindButton({ subscription: name, topic }, label) {
+  const confirmation = {
+    title: `Unbind ${name} from ${topic}?`,
+    text: "The queue receives no more messages from the topic. The queue and its messages remain.",
+    verb: "Unbind",
+    async work() {
+      await runCommand("subscription/unbind", { name, topic });
+      return `Unbound ${name} from ${topic}.`;
+    },
+  };
+  return button("Unbind", () => confirmAction(confirmation), { "aria-label": `Unbind ${label}` });
+}
+
+/**
+ * Returns the buttons that the signed-in key may use on a subscription. label identifies the subscription for screen
+ * readers. replay() opens the replay dialog, and is undefined if the topic has no archive.
+ */
+export function subscriptionButtons(row, label, replay) {
+  const mayReplay = replay && row.state !== "paused" && !row.queue_missing && may(row.subscription, "manage");
+  return [
+    mayReplay && button("Replay", replay, { "aria-label": `Replay to ${label}` }),
+    ownsTopic(row.topic) && pauseButton(row, label),
+    (ownsTopic(row.topic) || may(row.subscription, "admin")) && unbindButton(row, label),
+  ];
+}
+
+/** Returns the section of the queue screen that lists the queue's topics, or null if the queue has none. */
+export function topicsOfQueue({ queue, bindings, binding_count: all }) {
+  if (all === 0) return null;
+  const link = (topic) => (maySee(topicName(topic)) ? h("a", { href: route("topic", topic) }, topic) : topic);
+  const replay = ({ topic }) =>
+    action(async () => {
+      const details = maySee(topicName(topic)) ? await runCommand("topic/inspect", { name: topic }) : undefined;
+      openReplayDialog(queue, topic, details);
+    });
+  return section(
+    "Topics",
+    null,
+    table({
+      label: "Topics",
+      columns: [
+        { title: "Topic", kind: "name", cell: (row) => h("div", link(row.topic), subscriptionNotes(row)) },
+        { title: "Missed", kind: "n mid", cell: (row) => amount(row.missed, "warn") },
+        { kind: "do", cell: (row) => subscriptionButtons(row, `${queue} from ${row.topic}`, replay(row)) },
+      ],
+      rows: bindings,
+      key: (row) => row.topic,
+    }),
+    all > bindings.length && h("p.empty", `And ${number(all - bindings.length)} more.`),
+  );
+}

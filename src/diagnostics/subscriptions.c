@@ -1,0 +1,64 @@
+/* Formats subscriptions for operators. */
+#include "diagnostics/subscriptions.h"
+
+#include "base/text.h"
+#include "base/topic_name.h"
+#include "queue/topic.h"
+
+struct filter_parts
+filter_parts_of(const struct subscription_options *options)
+{
+    const struct slice empty = slice_from_text("");
+    struct filter_parts parts = {empty, empty, empty,
+                                 options->language == FILTER_SNS_BODY ? "body"
+                                                                      : "attributes"};
+    if (options->language == FILTER_LABELS)
+        filter_labels_split(options->filter, &parts.kinds, &parts.prefix);
+    else if (options->language != FILTER_NONE)
+        parts.policy = options->filter;
+    return parts;
+}
+
+void
+subscription_put_options(struct json_writer *w,
+                         const struct subscription_options *options,
+                         size_t policy_bytes)
+{
+    const struct filter_parts parts = filter_parts_of(options);
+    json_put_text(w, "kinds", parts.kinds);
+    json_put_text(w, "prefix", parts.prefix);
+    if (parts.policy.size > 0) {
+        json_put_text(w, "policy", utf8_prefix(parts.policy, policy_bytes));
+        json_put_string(w, "policy_scope", parts.policy_scope);
+    }
+    if (parts.policy.size > policy_bytes)
+        json_put_bool(w, "policy_truncated", true);
+    json_put_string(w, "form", delivery_form_name(options->form));
+}
+
+void
+subscription_put(struct json_writer *w,
+                 const struct subscription *sub,
+                 size_t policy_bytes)
+{
+    const struct subscription_fields *f = &sub->fields;
+    json_put_text(w, "subscription", f->queue);
+    json_put_string(w, "topic", name_plain_text(sub->topic->name));
+    json_put_string(w, "state", subscription_state_name(sub));
+    subscription_put_options(w, &f->options, policy_bytes);
+    json_put_u64(w, "lag", subscription_lag(sub));
+    json_put_u64(w, "missed", f->position.missed);
+    if (sub->queue == NULL)
+        json_put_bool(w, "queue_missing", true);
+    if (f->options.fallback.size > 0)
+        json_put_text(w, "fallback_queue", f->options.fallback);
+}
+
+uint32_t
+topic_missing_queues(const struct topic *t)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        count += t->subscriptions[i]->queue == NULL;
+    return count;
+}

@@ -1,0 +1,188 @@
+/* Copies the messages of a topic to the queues of its subscriptions, either when they are
+ * published or later from the archive.
+ *
+ * All copies of a publish share one blob (queue/shared.h). A copy has its own delivery form and
+ * delay, and may have its own id. A queue does not deduplicate the copies that it receives,
+ * because the topic has already done so and has confirmed the message to its publisher. */
+#include "queue/subscription.h"
+
+#include "base/topic_name.h"
+#include "queue/dedup.h"
+#include "queue/shared.h"
+#include "queue/task.h"
+#include "queue/topic.h"
+
+#include <assert.h>
+
+#define ORIGIN_ENVELOPE_BYTES                                                          \
+    (ENVELOPE_BYTES + ENVELOPE_ORIGIN_BYTES + STORED_NAME_BYTES)
+
+struct queue *
+subscription_destination(const struct state *s, const struct subscription *sub)
+{
+    if (sub->queue != NULL)
+        return sub->queue;
+    struct slice name = sub->fields.options.fallback;
+    struct queue *q = name.size == 0 ? NULL : state_queue_by_name(s, name);
+    return q == NULL || q->topic != NULL || queue_is_full_for(q, MESSAGE_COST_BYTES)
+               ? NULL
+               : q;
+}
+
+/* A fallback queue can receive several copies of one message, so those copies get derived ids in
+ * every form. */
+struct uuid
+subscription_copy_id(const struct subscription *sub, const struct uuid *publish_id)
+{
+    struct uuid id = *publish_id;
+    if (sub->fields.options.form == FORM_NATIVE && sub->queue != NULL)
+        return id;
+    for (int i = SUBSCRIPTION_MASK_AT; i < UUID_SIZE; i++)
+        id.b[i] ^= sub->fields.id.b[i];
+    return id;
+}
+
+/* Adds the origin (queue/envelope.h) to the envelope of a publish. The new envelope is stored in
+ * `out`. */
+static void
+add_origin(struct record_publish *publish,
+           const struct queue *topic,
+           uint8_t out[ORIGIN_ENVELOPE_BYTES])
+{
+    struct slice name = name_plain(slice_from_text(topic->name));
+    struct slice old = publish->envelope;
+    uint8_t *end = mempcpy(out, old.data, ENVELOPE_HEADER_BYTES);
+    end[-1] |= ENVELOPE_HAS_ORIGIN;
+    end = mempcpy(end, publish->id.b, UUID_SIZE);
+    put_u16(end, (uint16_t)name.size);
+    end = mempcpy(end + 2, name.data, name.size);
+    end = mempcpy(end, old.data + ENVELOPE_HEADER_BYTES,
+                  old.size - ENVELOPE_HEADER_BYTES);
+    publish->envelope = slice_of(out, (size_t)(end - out));
+    publish->fields.envelope_size = (uint16_t)publish->envelope.size;
+}
+
+/* Sets the id, form and delay of the subscription's copy of `publish` for the queue q. */
+static void
+prepare_copy(struct record_publish *copy,
+             const struct record_publish *publish,
+             const struct subscription *sub,
+             const struct queue *q)
+{
+    uint64_t delay_secs = q->settings[SETTING_DELAY_SECS];
+    copy->id = subscription_copy_id(sub, &publish->id);
+    copy->fields.form = sub->fields.options.form;
+    copy->fields.delay_secs = publish->fields.delay_secs;
+    if (delay_secs > publish->fields.delay_secs && delay_secs <= LIMIT_SCHEDULE_SECS)
+        copy->fields.delay_secs = (uint32_t)delay_secs;
+}
+
+static bool
+has_sns_form(const struct topic *t)
+{
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        if (t->subscriptions[i]->fields.options.form == FORM_SNS)
+            return true;
+    return false;
+}
+
+static void
+count_missed(struct state *s, struct subscription *sub)
+{
+    struct subscription_position position = sub->fields.position;
+    position.missed++;
+    subscription_seek(s, sub, &position);
+}
+
+void
+subscriptions_deliver(struct state *s,
+                      const struct queue *topic,
+                      const struct record_publish *publish,
+                      void (*waits_cb)(void *ctx, struct message *m),
+                      void *ctx)
+{
+    const struct topic *t = topic->topic;
+    uint8_t envelope[ORIGIN_ENVELOPE_BYTES];
+    struct record_publish copy = *publish;
+    struct blob *blob = NULL;
+    uint64_t fallbacks = 0;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        struct subscription *sub = t->subscriptions[i];
+        if (!subscription_is_selected(sub, t->matches))
+            continue;
+        struct queue *q = subscription_destination(s, sub);
+        if (q == NULL) {
+            count_missed(s, sub);
+            continue;
+        }
+        if (blob == NULL && has_sns_form(t))
+            add_origin(&copy, topic, envelope);
+        blob = blob == NULL ? message_blob_new(&copy, false) : blob_get(blob);
+        prepare_copy(&copy, publish, sub, q);
+        /* Several copies can reach one fallback queue, and each needs its own order number. */
+        copy.order = publish->order + (q == sub->queue ? 0 : ++fallbacks);
+        struct message *m = queue_publish(s, q, &copy, blob);
+        if (waits_cb != NULL)
+            waits_cb(ctx, m);
+    }
+}
+
+static void
+move_cursor(struct state *s, struct subscription *sub, const struct record_feed *feed)
+{
+    if (uuid_is_zero(&feed->task)) {
+        struct subscription_position position = sub->fields.position;
+        assert(position.is_behind &&
+               "the record feeds a subscription that is not behind");
+        position.cursor = feed->cursor;
+        subscription_seek(s, sub, &position);
+        return;
+    }
+    const struct queue_task *running = task_by_id(sub->queue, &feed->task);
+    assert(running != NULL && running->state == TASK_RUNNING &&
+           task_is_replay(running->kind) &&
+           "the record refers to a replay that is not running");
+    struct queue_task task = *running;
+    task.cursor = feed->cursor;
+    task_count(s, sub->queue, &task, feed->count);
+}
+
+void
+subscription_feed(struct state *s,
+                  const struct record *record,
+                  uint64_t now_ms,
+                  void (*waits_cb)(void *ctx, struct message *m),
+                  void *ctx)
+{
+    const struct record_feed *feed = &record->feed;
+    struct queue *q = state_queue(s, record->queue);
+    struct subscription *sub =
+        subscription_find(state_queue(s, feed->topic), slice_from_text(q->name));
+    struct slice rest = feed->messages;
+    struct record_publish publish;
+    uint8_t envelope[ORIGIN_ENVELOPE_BYTES];
+    assert(sub != NULL && sub->queue == q &&
+           "the record feeds a queue that has no subscription to the topic");
+    for (uint64_t order = feed->order; topic_read_message(&rest, &publish) == ST_OK;
+         order++) {
+        struct record_publish copy = publish;
+        if (sub->fields.options.form == FORM_SNS)
+            add_origin(&copy, sub->topic, envelope);
+        prepare_copy(&copy, &publish, sub, q);
+        struct message *dead = queue_message(q, &copy.id);
+        if (dead != NULL) {
+            assert(dead->state == MESSAGE_DEAD &&
+                   "the message id is already in the queue");
+            message_remove(s, dead);
+        }
+        copy.order = order;
+        copy.fields.is_replayed = !uuid_is_zero(&feed->task);
+        struct blob *blob = message_blob_new(&copy, false);
+        struct message *m = copy.fields.is_replayed
+                                ? queue_replay(s, q, &copy, blob, now_ms)
+                                : queue_publish(s, q, &copy, blob);
+        if (waits_cb != NULL)
+            waits_cb(ctx, m);
+    }
+    move_cursor(s, sub, feed);
+}
