@@ -96,7 +96,7 @@ remove_message(struct broker *b,
         type = RECORD_MOVE_TO_DLQ;
         struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
         fields.dead_order = how.dead_order;
-        fields.is_damaged = reason == DEAD_DAMAGED;
+        fields.cause = m->is_damaged ? MOVE_DAMAGED : MOVE_REQUESTED;
         message_dead_letter(b->state, m, reason, &how);
     } else {
         if (command == ADMIN_DELDLQMSG)

@@ -79,7 +79,7 @@ void api_refuse(struct broker *b, struct api_request *request, unsigned code);
 /* Delivers the available messages to the queue's first long poll. A message must be
  * ready and a poll must exist. */
 void polls_serve(struct broker *b, struct leader_queue *lq);
-/* Sends an empty reply to a long poll that has timed out, and frees the poll. */
+/* Replies to a long poll that has timed out, and frees the poll. */
 void poll_end(struct broker *b, struct poll *poll);
 /* Replies to each receive request that waits for a page-in and can now get a full
  * reply. If no further page-in is expected, requests without a wait time are completed,

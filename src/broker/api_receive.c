@@ -10,6 +10,7 @@
 #include "broker/api.h"
 
 #include "base/mem.h"
+#include "broker/attempts.h"
 #include "broker/expiry.h"
 #include "broker/internal.h"
 #include "broker/lease.h"
@@ -79,6 +80,52 @@ has_reply_space(const struct api_request *request)
            api_request_received_bytes(request) < LIMIT_RECEIVE_BYTES;
 }
 
+/* Returns the number of messages of the earlier receive request that this request repeats, and
+ * stores them in ret_messages. Returns 0 if the request is not a repetition. */
+static unsigned
+find_repeated(const struct broker *b,
+              const struct queue *q,
+              const struct api_request *request,
+              struct message *ret_messages[API_ENTRIES])
+{
+    if (request->attempt == 0 || request->operation != API_RECEIVE ||
+        (request->flags & API_BROWSES) != 0)
+        return 0;
+    return attempts_find(b, leader_queue_of(q), request, ret_messages);
+}
+
+static bool
+is_repeated(const struct broker *b,
+            const struct queue *q,
+            const struct api_request *request)
+{
+    struct message *messages[API_ENTRIES];
+    return request->attempt != 0 && find_repeated(b, q, request, messages) > 0;
+}
+
+/* Fills the reply of a repeated request with the messages of the earlier reply, and restarts their
+ * leases. This does not count as a delivery. */
+static uint64_t
+repeat_messages(struct broker *b, const struct queue *q, struct api_request *request)
+{
+    struct leader_queue *lq = leader_queue_of(q);
+    struct message *messages[API_ENTRIES];
+    unsigned count = find_repeated(b, q, request, messages);
+    uint64_t secs = lease_secs(q, request);
+    uint64_t poller = poller_note_request(b, lq, request->key, &request->identity);
+    uint64_t required_batch = BATCH_NONE;
+    for (unsigned i = 0; i < count; i++) {
+        uint64_t batch =
+            lease_extend(b, messages[i], secs, false, api_credential(request));
+        messages[i]->poller = poller;
+        required_batch = batch > required_batch ? batch : required_batch;
+        if (has_reply_space(request))
+            describe(b, messages[i], &request->messages[request->message_count++]);
+    }
+    attempts_extend(lq, request, request->messages[0].until_ms);
+    return required_batch;
+}
+
 static uint64_t
 lease_messages(struct broker *b, const struct queue *q, struct api_request *request)
 {
@@ -91,11 +138,14 @@ lease_messages(struct broker *b, const struct queue *q, struct api_request *requ
         m = expiry_next_ready(b, leader_queue_of(q), m);
         if (m == NULL)
             break;
-        uint64_t batch = lease_begin(b, m, secs, api_credential(request));
+        uint64_t batch = lease_begin(b, m, secs, api_credential(request),
+                                     attempts_lease_value(request));
         m->poller = poller;
         required_batch = batch > required_batch ? batch : required_batch;
         describe(b, m, &request->messages[request->message_count++]);
     }
+    if (request->attempt != 0 && request->message_count > 0)
+        attempts_add(b, leader_queue_of(q), request);
     return required_batch;
 }
 
@@ -199,6 +249,8 @@ serve(struct broker *b, const struct queue *q, struct api_request *request)
     }
     if ((request->flags & API_BROWSES) != 0)
         browse(b, q, request);
+    else if (is_repeated(b, q, request))
+        api_reply(b, request, repeat_messages(b, q, request));
     else
         api_reply(b, request,
                   request->operation == API_PEEK ? peek_messages(b, q, request)
@@ -297,7 +349,11 @@ polls_serve(struct broker *b, struct leader_queue *lq)
 void
 poll_end(struct broker *b, struct poll *poll)
 {
-    api_reply(b, poll_take(b, poll), batch_required_for_read(b));
+    /* The first request of the same attempt may have received messages while this one waited. */
+    if (is_repeated(b, poll->lq->queue, poll->request))
+        poll_serve(b, poll);
+    else
+        api_reply(b, poll_take(b, poll), batch_required_for_read(b));
 }
 
 void
@@ -481,6 +537,10 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
     if (wait_secs > LIMIT_WAIT_SECS)
         wait_secs = LIMIT_WAIT_SECS;
     api_catch_up(b, lq);
+    if (is_repeated(b, q, request)) {
+        serve(b, q, request);
+        return;
+    }
     bool has_messages = !expiry_is_due(b, lq) && has_any(b, q, request);
     bool is_paged = q->counts.paged > 0;
     if (request->operation == API_RECEIVE && (request->flags & API_BROWSES) == 0)

@@ -70,16 +70,19 @@ is_in_other_queue(const struct state *s,
 /* Returns true if the receipt handle is from an earlier delivery of m, and that
  * delivery happened after m entered its current queue or was last redriven.
  *
- * Each delivery increments the lease number, so after N such deliveries the last N
+ * If m did not come from a topic and was never moved or redriven, that is true of every lower lease number. Otherwise,
+ * each delivery increments the lease number, so after N such deliveries the last N
  * numbers are accepted. A lease renewal through the SMQ API, or a lease that never
  * reached its client, also increments the number. That can make this function reject a
  * valid handle, but never accept an invalid one. */
 static bool
 is_earlier_handle(const struct message *m, const struct api_receipt_handle *handle)
 {
+    bool has_stayed = m->delivery.source_queue == 0 && m->delivery.renewed_secs == 0 &&
+                      m->fields.envelope_size == 0 && !msg_history_may_be_redriven(m);
     return handle->lease > 0 && handle->lease < m->delivery.lease &&
-           m->delivery.lease - handle->lease <
-               m->deliveries - m->delivery.deliveries_before;
+           (has_stayed ||
+            m->delivery.lease - handle->lease < message_own_deliveries(m));
 }
 
 /* Returns true if m is in flight and prevents the delivery of other messages with the

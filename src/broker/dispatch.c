@@ -401,8 +401,8 @@ dispatch(struct broker *b, struct leader_queue *lq)
             return;
         }
         b->assigns_left--;
-        if (message_is_expired(m, b->clock.time_ms))
-            expiry_remove(b, lq, m);
+        if (expiry_is_undeliverable(m, b->clock.time_ms))
+            expiry_remove_undeliverable(b, lq, m);
         else
             deliver_next(b, lq, m);
     }

@@ -3,10 +3,13 @@
 
 #include "base/limits.h"
 #include "broker/admin.h"
+#include "broker/attempts.h"
 #include "broker/backlog_expiry.h"
+#include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/fanout.h"
 #include "broker/internal.h"
+#include "broker/lease.h"
 #include "broker/operate.h"
 #include "queue/bulk.h"
 #include "queue/dedup.h"
@@ -171,7 +174,37 @@ expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m)
     dispatch_soon(b, lq);
 }
 
-/* A receive request can remove this many expired messages before its reply. */
+/* Dead-letters or discards a waiting message that has used up its deliveries. */
+static void
+exhaust(struct broker *b, struct leader_queue *lq, struct message *m)
+{
+    b->expired++;
+    lq->queue->totals.dead_for[DEAD_ATTEMPTS]++;
+    delay_message_leaves(lq, m);
+    dispatch_soon(b, lq);
+    if (m->fields.durability == 0) {
+        message_remove(b->state, m);
+        return;
+    }
+    struct requeue how = requeue_begin(b, lq->queue, batch_begin(b, false));
+    struct record_message fields = {
+        .id = m->id, .dead_order = how.dead_order, .cause = MOVE_EXHAUSTED};
+    message_dead_letter(b->state, m, DEAD_ATTEMPTS, &how);
+    batch_add_message(b, lq, RECORD_MOVE_TO_DLQ, &fields);
+}
+
+void
+expiry_remove_undeliverable(struct broker *b,
+                            struct leader_queue *lq,
+                            struct message *m)
+{
+    if (message_is_expired(m, b->clock.time_ms))
+        expiry_remove(b, lq, m);
+    else
+        exhaust(b, lq, m);
+}
+
+/* A receive request can remove this many undeliverable messages before its reply. */
 BATCH_ASSERT_BOUNDED(TICK_EXPIRED_MAX, 0);
 
 struct message *
@@ -179,9 +212,9 @@ expiry_next_ready(struct broker *b, struct leader_queue *lq, const struct messag
 {
     do {
         struct message *m = waiting_ready_in_batch(lq->queue, last, b->clock.time_ms);
-        if (m == NULL || !message_is_expired(m, b->clock.time_ms))
+        if (m == NULL || !expiry_is_undeliverable(m, b->clock.time_ms))
             return m;
-        expiry_remove(b, lq, m);
+        expiry_remove_undeliverable(b, lq, m);
     } while (b->expired < TICK_EXPIRED_MAX);
     return NULL;
 }
@@ -249,6 +282,7 @@ expiry_step(struct broker *b, struct leader_queue *lq)
         fanout_trim(b, lq);
     backlog_expiry_begin(b, lq);
     bool is_done = expire_dedups(b, lq);
+    is_done = attempts_prune(b, lq, LIMIT_BULK_MESSAGES) && is_done;
     is_done = expire_alive(b, lq) && is_done;
     /* The scan for expired dead letters and the scan for expired TTLs can each take
      * several steps. Run one only while the other is not in progress. Otherwise they

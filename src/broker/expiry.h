@@ -3,12 +3,10 @@
 #ifndef HF_BROKER_EXPIRY_H
 #define HF_BROKER_EXPIRY_H
 
-#include <stdbool.h>
+#include "queue/model.h"
 
 struct broker;
-struct message;
 struct leader_queue;
-struct uuid;
 
 /* Schedules the queue's first periodic expiry step. */
 void expiry_schedule(struct broker *b, struct leader_queue *lq);
@@ -24,8 +22,21 @@ void expiry_hurry(struct broker *b, struct leader_queue *lq);
 /* Removes a message for which message_is_expired() is true, and schedules a
  * dispatch. */
 void expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m);
+
+/* Returns true if a waiting message must be removed instead of being delivered. */
+static inline bool
+expiry_is_undeliverable(const struct message *m, uint64_t now_ms)
+{
+    return message_is_expired(m, now_ms) || message_is_exhausted(m);
+}
+
+/* Deletes an undeliverable message if it has expired, and otherwise applies the queue's on-exhausted
+ * to it. Schedules a dispatch. m may be freed. */
+void expiry_remove_undeliverable(struct broker *b,
+                                 struct leader_queue *lq,
+                                 struct message *m);
 /* Returns the next message to add to a RECEIVE reply, or NULL if none is ready. `last`
- * is the message that was added before, or NULL. Expired messages that are found on the
+ * is the message that was added before, or NULL. Undeliverable messages that are found on the
  * way are removed. If that reaches TICK_EXPIRED_MAX removals in this iteration, returns
  * NULL and leaves the rest to a scheduled dispatch. */
 struct message *expiry_next_ready(struct broker *b,

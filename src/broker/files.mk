@@ -14,6 +14,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/api_send.c \
 	src/broker/api_settle.c \
 	src/broker/archive.h \
+	src/broker/attempts.c src/broker/attempts.h \
 	src/broker/audit.c src/broker/audit.h \
 	src/broker/authz.c src/broker/authz.h \
 	src/broker/backfill.c src/broker/backfill.h \

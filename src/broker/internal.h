@@ -51,7 +51,7 @@
 #define TICK_DUE_MAX     4096 /* Delayed messages that become due, per queue. */
 #define TICK_RELEASES_MAX                                                              \
     4096                      /* Messages requeued by ending sessions, in all queues. */
-#define TICK_EXPIRED_MAX 2048 /* Messages that expire individually. */
+#define TICK_EXPIRED_MAX 2048 /* Messages that expire or are exhausted individually. */
 #define TICK_LEASES_MAX  1024 /* Expired leases, in all queues. */
 #define TICK_TRIMS_MAX   256  /* Trimmed archive segments. */
 #define TICK_NOTIFICATIONS_MAX                                                         \
@@ -87,6 +87,8 @@ struct leader_queue {
     struct list idle_producers;
     struct list pollers; /* The SQS and SMQ consumers, by number (broker/poller.h). */
     struct list polls;   /* Long polls, in order of arrival. */
+    /* The receive requests that can be repeated (broker/attempts.h), or NULL. */
+    struct attempts *attempts;
     /* Long polls whose gateway is paused, in order of arrival. */
     struct list paused_polls;
     uint64_t poll_count; /* The polls in `polls`, `paused_polls` and pager.polls. */

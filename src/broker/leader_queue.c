@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/ack_timeout.h"
 #include "broker/api.h"
+#include "broker/attempts.h"
 #include "broker/audit.h"
 #include "broker/backlog_expiry.h"
 #include "broker/delay.h"
@@ -103,6 +104,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     assert(list_is_empty(&lq->clients) && list_is_empty(&lq->copy_subscribers));
     polls_drop(b, lq);
     pollers_drop(b, lq);
+    attempts_drop(lq);
     purge_drop(lq);
     backlog_expiry_end(b, lq);
     task_runners_drop(b, lq);

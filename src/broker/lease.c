@@ -197,11 +197,12 @@ uint64_t
 lease_begin(struct broker *b,
             struct message *m,
             uint64_t secs,
-            struct credential credential)
+            struct credential credential,
+            uint64_t attempt)
 {
     struct queue_totals *totals = &m->queue->totals;
     struct record_lease lease = {m->id, next_lease(m), b->clock.time_ms + 1000 * secs,
-                                 credential};
+                                 credential, attempt};
     totals->delivered++;
     totals->redelivered += m->deliveries > 0;
     return set_lease(b, m, RECORD_LEASE, &lease);
@@ -215,7 +216,7 @@ lease_extend(struct broker *b,
              struct credential credential)
 {
     struct record_lease lease = {m->id, is_renewed ? next_lease(m) : m->delivery.lease,
-                                 b->clock.time_ms + 1000 * secs, credential};
+                                 b->clock.time_ms + 1000 * secs, credential, 0};
     return set_lease(b, m, RECORD_EXTEND, &lease);
 }
 

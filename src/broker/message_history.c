@@ -76,6 +76,8 @@ static void
 add_first_delivery(struct history_report *history_report, const struct message *m)
 {
     const struct msg_history_event *oldest = &m->history->events[0];
+    if (oldest->kind == MSG_HISTORY_ATTEMPT)
+        return; /* This event is the first delivery. */
     /* A move to another queue resets first_ms, which may then belong to a later delivery. */
     bool is_earlier =
         m->delivery.first_ms <= max_u64(oldest->at_ms, m->fields.received_ms);
@@ -98,10 +100,10 @@ add_present(struct history_report *history_report, const struct message *m)
     const struct msg_history *msg_history = m->history;
     uint8_t newest =
         msg_history == NULL ? 0 : msg_history->events[msg_history->count - 1].kind;
-    if (m->state == MESSAGE_UNACKED && newest != MSG_HISTORY_DELIVERED)
+    if (m->state == MESSAGE_UNACKED && !msg_history_is_delivery(newest))
         add(history_report, 0, m->consumer->number,
             msg_history_name(MSG_HISTORY_DELIVERED), "");
-    if (m->state == MESSAGE_LEASED && newest != MSG_HISTORY_DELIVERED)
+    if (m->state == MESSAGE_LEASED && !msg_history_is_delivery(newest))
         add(history_report, m->deliveries == 1 ? m->delivery.first_ms : 0, 0,
             msg_history_name(MSG_HISTORY_DELIVERED), BY_LEASE);
     if (m->state == MESSAGE_DEAD && msg_history == NULL)
@@ -133,8 +135,9 @@ message_history_report(const struct queue *q,
         add_first_delivery(ret_history_report, m);
     for (uint8_t i = 0; msg_history != NULL && i < msg_history->count; i++) {
         const struct msg_history_event *e = &msg_history->events[i];
-        bool is_lease = e->kind == MSG_HISTORY_DELIVERED && e->session == 0;
-        add(ret_history_report, e->at_ms, e->session, msg_history_name(e->kind),
+        uint64_t session = e->kind == MSG_HISTORY_ATTEMPT ? 0 : e->session;
+        bool is_lease = msg_history_is_delivery(e->kind) && session == 0;
+        add(ret_history_report, e->at_ms, session, msg_history_name(e->kind),
             is_lease ? BY_LEASE : msg_history_reason(e->kind));
     }
     add_present(ret_history_report, m);

@@ -29,7 +29,7 @@ forward_lease(struct broker *b, const struct message *m)
     record.lease = (struct record_lease){
         m->id, m->delivery.lease,
         m->state == MESSAGE_LEASED ? m->until_ms : b->clock.time_ms,
-        m->state == MESSAGE_LEASED ? m->credential : (struct credential){0, 0}};
+        m->state == MESSAGE_LEASED ? m->credential : (struct credential){0, 0}, 0};
     batch_add(b, leader_queue_of(m->queue), &record);
 }
 

@@ -105,8 +105,12 @@ apply_message(struct state *s,
         assert(m->state != MESSAGE_DEAD && "a DELETE record refers to a dead letter");
         message_remove(s, m);
     } else if (type == RECORD_MOVE_TO_DLQ) {
-        apply_dead_letter(s, m, fields->is_damaged ? DEAD_DAMAGED : DEAD_MOVED, fields,
-                          now_ms);
+        static const enum dead_reason reasons[MOVE_CAUSE_COUNT] = {
+            [MOVE_REQUESTED] = DEAD_MOVED,
+            [MOVE_DAMAGED] = DEAD_DAMAGED,
+            [MOVE_EXHAUSTED] = DEAD_ATTEMPTS,
+        };
+        apply_dead_letter(s, m, reasons[fields->cause], fields, now_ms);
     } else if (type == RECORD_DLQ_DELETE) {
         assert(m->state == MESSAGE_DEAD &&
                "a DLQ_DELETE record refers to a message that is not a dead letter");

@@ -133,8 +133,11 @@ message_lease(struct state *s,
     position.since = lease->until_ms;
     position.credential = lease->credential;
     position.delivery.lease = lease->lease;
-    struct msg_history_event event = {now_ms, 0, MSG_HISTORY_DELIVERED};
-    message_move(s, m, &position, m->history != NULL ? &event : NULL);
+    struct msg_history_event event = {now_ms, lease->attempt,
+                                      lease->attempt == 0 ? MSG_HISTORY_DELIVERED
+                                                          : MSG_HISTORY_ATTEMPT};
+    message_move(s, m, &position,
+                 m->history != NULL || lease->attempt != 0 ? &event : NULL);
 }
 
 void

@@ -39,6 +39,7 @@ static const struct {
     [MSG_HISTORY_REVOKED] = {"returned", "credential-revoked"},
     [MSG_HISTORY_TIMED_OUT] = {"returned", "ack-timeout"},
     [MSG_HISTORY_BLOCKED] = {"returned", "blocked"},
+    [MSG_HISTORY_ATTEMPT] = {"delivered", ""},
 };
 
 const char *
@@ -53,6 +54,12 @@ msg_history_reason(uint8_t kind)
 {
     assert(kind < MSG_HISTORY_KIND_COUNT);
     return kinds[kind].reason;
+}
+
+bool
+msg_history_is_delivery(uint8_t kind)
+{
+    return kind == MSG_HISTORY_DELIVERED || kind == MSG_HISTORY_ATTEMPT;
 }
 
 bool
@@ -80,7 +87,7 @@ msg_history_delivered_ms(const struct message *m)
     if (m->history == NULL)
         return m->deliveries == 1 ? m->delivery.first_ms : 0;
     const struct msg_history_event *newest = &m->history->events[m->history->count - 1];
-    return newest->kind == MSG_HISTORY_DELIVERED ? newest->at_ms : 0;
+    return msg_history_is_delivery(newest->kind) ? newest->at_ms : 0;
 }
 
 bool
@@ -149,7 +156,7 @@ static bool
 is_reading_of_dead(const struct message *m, uint8_t kind)
 {
     return m->delivery.source_queue != 0 && m->fields.envelope_size > 0 &&
-           (kind == MSG_HISTORY_DELIVERED || msg_history_is_return(kind));
+           (msg_history_is_delivery(kind) || msg_history_is_return(kind));
 }
 
 void

@@ -1,6 +1,6 @@
 /* Records the history of a message whose delivery did not simply end in an ack.
  *
- * A message has no history until it is first requeued, dead-lettered or redriven, so
+ * A message has no history until it is first requeued, dead-lettered, redriven or leased by a receive request with an attempt id, so
  * the normal path has no overhead. From then on, each event is recorded with the
  * timestamp of its log entry. The history holds at most MSG_HISTORY_MAX events. When it
  * is full, the first few events and the newest events are kept.
@@ -42,12 +42,15 @@ enum msg_history_kind {
     MSG_HISTORY_BLOCKED = 14,
     MSG_HISTORY_REVOKED =
         15, /* Requeued because its consumer's credential was revoked. */
+    /* Leased by a receive request that can be repeated (broker/attempts.h). */
+    MSG_HISTORY_ATTEMPT = 16,
     MSG_HISTORY_KIND_COUNT
 };
 
 struct msg_history_event {
     uint64_t at_ms;
-    /* The number of the session that received or had the message, or 0. */
+    /* The number of the session that received or had the message, or 0. An event of the kind
+     * MSG_HISTORY_ATTEMPT has no session, and stores record_lease.attempt here. */
     uint64_t session;
     uint8_t kind;
 };
@@ -69,6 +72,8 @@ const char *msg_history_name(uint8_t kind);
 /* Returns the static reason of an event kind, such as "lease-over", or "" if it has
  * none. */
 const char *msg_history_reason(uint8_t kind);
+/* Returns true if `kind` is an event kind whose name is "delivered". */
+bool msg_history_is_delivery(uint8_t kind);
 /* Returns true if `kind` is an event kind whose name is "returned". */
 bool msg_history_is_return(uint8_t kind);
 /* Returns the event kind that records a dead letter with this reason. */

@@ -377,6 +377,17 @@ message_own_deliveries(const struct message *m)
     return m->deliveries - m->delivery.deliveries_before;
 }
 
+/* Returns true if the waiting message has had max-deliveries in a queue whose exhaust-on is
+ * `delivery`. The leader must then dead-letter or discard it instead of delivering it. */
+static inline bool
+message_is_exhausted(const struct message *m)
+{
+    const uint64_t *settings = m->queue->settings;
+    return settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY &&
+           settings[SETTING_MAX_DELIVERIES] > 0 &&
+           message_own_deliveries(m) >= settings[SETTING_MAX_DELIVERIES];
+}
+
 /* Returns the time at which the message's retention period and time to live started. */
 static inline uint64_t
 message_retained_since_ms(const struct message *m)

@@ -162,14 +162,12 @@ put_settings(struct bytes *out, const struct record_settings_set *set)
     }
 }
 
-/* Appends a record's optional last field, dead_order, which is the order number for
- * messages that move to a separate dead-letter queue. The field is omitted if there are
- * no such messages. */
+/* Appends a record's optional last field, such as dead_order. The field is omitted if it is 0. */
 static void
-put_dead_order(struct bytes *out, uint64_t order)
+put_optional(struct bytes *out, uint64_t value)
 {
-    if (order != 0)
-        bytes_put_u64(out, order);
+    if (value != 0)
+        bytes_put_u64(out, value);
 }
 
 static void
@@ -200,9 +198,9 @@ put_message(struct bytes *out,
     if (type == RECORD_RELEASE)
         bytes_put_u64(out, message->order);
     if (type == RECORD_MOVE_TO_DLQ)
-        bytes_put_u8(out, message->is_damaged);
+        bytes_put_u8(out, message->cause);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
-        put_dead_order(out, message->dead_order);
+        put_optional(out, message->dead_order);
 }
 
 static void
@@ -212,6 +210,7 @@ put_lease(struct bytes *out, const struct record_lease *lease)
     bytes_put_u32(out, lease->lease);
     bytes_put_u64(out, lease->until_ms);
     bytes_put_u64(out, credential_pack(lease->credential));
+    put_optional(out, lease->attempt);
 }
 
 static void
@@ -219,7 +218,7 @@ put_leases_over(struct bytes *out, const struct record_leases_over *over)
 {
     bytes_put_u32(out, over->count);
     bytes_put_u64(out, over->order);
-    put_dead_order(out, over->dead_order);
+    put_optional(out, over->dead_order);
 }
 
 static void
@@ -230,7 +229,7 @@ put_return(struct bytes *out, const struct record_return *back)
     bytes_put_u8(out, back->history_kind);
     bytes_put_u64(out, back->ready_ms);
     bytes_put_u64(out, back->order);
-    put_dead_order(out, back->dead_order);
+    put_optional(out, back->dead_order);
 }
 
 static void
@@ -579,16 +578,16 @@ get_settings(struct reader *r, struct record_settings_set *set)
     return ST_OK;
 }
 
-/* Reads a record's optional last field, dead_order. Returns 0 if it is absent. */
+/* Reads a record's optional last field. Returns 0 if it is absent. */
 static uint64_t
-get_dead_order(struct reader *r)
+get_optional(struct reader *r)
 {
     if (r->bad || reader_left(r) == 0)
         return 0;
-    uint64_t order = read_u64(r);
-    if (order == 0)
+    uint64_t value = read_u64(r);
+    if (value == 0)
         r->bad = true;
-    return order;
+    return value;
 }
 
 static void
@@ -615,9 +614,9 @@ get_message(struct reader *r, enum record_type type, struct record_message *mess
     if (type == RECORD_RELEASE)
         message->order = read_u64(r);
     if (type == RECORD_MOVE_TO_DLQ)
-        message->is_damaged = read_u8(r);
+        message->cause = read_u8(r);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
-        message->dead_order = get_dead_order(r);
+        message->dead_order = get_optional(r);
 }
 
 static void
@@ -627,6 +626,7 @@ get_lease(struct reader *r, struct record_lease *lease)
     lease->lease = read_u32(r);
     lease->until_ms = read_u64(r);
     lease->credential = credential_unpack(read_u64(r));
+    lease->attempt = get_optional(r);
 }
 
 static void
@@ -634,7 +634,7 @@ get_leases_over(struct reader *r, struct record_leases_over *over)
 {
     over->count = read_u32(r);
     over->order = read_u64(r);
-    over->dead_order = get_dead_order(r);
+    over->dead_order = get_optional(r);
 }
 
 static void
@@ -645,7 +645,7 @@ get_return(struct reader *r, struct record_return *back)
     back->history_kind = read_u8(r);
     back->ready_ms = read_u64(r);
     back->order = read_u64(r);
-    back->dead_order = get_dead_order(r);
+    back->dead_order = get_optional(r);
 }
 
 static void

@@ -313,7 +313,8 @@ fields_are_valid(const struct record *record)
     case RECORD_NACK:
         return is_number(record->message.dead_order);
     case RECORD_MOVE_TO_DLQ:
-        return is_number(record->message.dead_order) && record->message.is_damaged <= 1;
+        return is_number(record->message.dead_order) &&
+               record->message.cause < MOVE_CAUSE_COUNT;
     case RECORD_RELEASE:
         return is_number(record->message.order);
     case RECORD_LINK_OPEN:

@@ -150,6 +150,14 @@ struct record_session {
     uint64_t order;
 };
 
+/* The reason for which a MOVE_TO_DLQ record dead-letters a message. */
+enum move_cause {
+    MOVE_REQUESTED, /* An administrator asked for it. */
+    MOVE_DAMAGED,   /* The leader found the body corrupt. */
+    MOVE_EXHAUSTED, /* See message_is_exhausted(). */
+    MOVE_CAUSE_COUNT
+};
+
 struct record_message {
     struct uuid id;
     uint64_t session; /* For ASSIGN, the number of the receiving session. */
@@ -159,9 +167,7 @@ struct record_message {
     /* For NACK and MOVE_TO_DLQ, the message's order number in the dead-letter queue, or
      * 0 if dead letters stay in their own queue. */
     uint64_t dead_order;
-    /* For MOVE_TO_DLQ, 1 if the leader found the body corrupt, and otherwise 0. The
-     * message then gets the reason DEAD_DAMAGED. */
-    uint8_t is_damaged;
+    uint8_t cause; /* For MOVE_TO_DLQ, an enum move_cause. */
 };
 
 struct record_lease {
@@ -170,6 +176,9 @@ struct record_lease {
     uint32_t lease;
     uint64_t until_ms;            /* The end of the lease. */
     struct credential credential; /* The credential of the client that asked for it. */
+    /* For LEASE, the receive attempt and the message's position in its reply (broker/attempts.h), or
+     * 0 if the receive request cannot be repeated. */
+    uint64_t attempt;
 };
 
 /* The fields of a LEASES_OVER record, which requeues the `count` durable messages whose

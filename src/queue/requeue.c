@@ -8,6 +8,9 @@
  *            ──► waiting in the dead-letter-queue, if that queue exists and is not full
  *            ──► a dead letter in its own queue
  *
+ * If the queue's exhaust-on is `delivery`, a leased message waits again even at max-deliveries. It
+ * fails when the leader next selects it for a delivery (broker/expiry.h).
+ *
  * A reply to an SQS or SMQ receive can contain several messages with the same ordered key. If
  * the consumer fails on one of them, it must not process the later ones. Their deliveries
  * therefore do not count.
@@ -29,13 +32,17 @@
 
 #include <assert.h>
 
-/* Returns true if the delivery that has just failed was the message's last attempt. */
+/* Returns true if the delivery that has just failed was the message's last attempt, and the message
+ * must leave the queue now. */
 static bool
 is_exhausted(const struct message *m, const struct requeue *how)
 {
     uint64_t max_deliveries = m->queue->settings[SETTING_MAX_DELIVERIES];
     uint64_t max_retries = m->queue->settings[SETTING_MAX_RETRIES];
     if (how->blame == BLAME_SHARED_LOSS || how->blame == BLAME_NONE)
+        return false;
+    if (m->state == MESSAGE_LEASED &&
+        m->queue->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY)
         return false;
     if (max_deliveries > 0)
         return message_own_deliveries(m) >= max_deliveries;

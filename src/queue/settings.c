@@ -184,6 +184,10 @@ static const struct setting_info table[SETTING_COUNT] = {
         DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_KEY, DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_QUEUE,
         "Whether a message is a duplicate of any message with the same deduplication "
         "id (queue), or only of one that also has the same message key (key)."},
+    [SETTING_EXHAUST_ON] = {"exhaust-on", false, GUARD_MANAGE,
+        EXHAUST_ON_FAILURE, EXHAUST_ON_DELIVERY, EXHAUST_ON_FAILURE, EXHAUST_ON_FAILURE,
+        "Whether a message at max-deliveries leaves the queue when its last lease "
+        "ends (failure), or when it would next be delivered (delivery)."},
 };
 /* clang-format on */
 
@@ -234,6 +238,7 @@ static const char *const words[SETTING_COUNT][WORDS_MAX] = {
     [SETTING_CONTENT_DEDUP] = {"no", "yes"},
     [SETTING_KEY_MODE] = {"none", "ordered", "limit", "fair"},
     [SETTING_DISPATCH] = {"first-available", "round-robin"},
+    [SETTING_EXHAUST_ON] = {"failure", "delivery"},
     [SETTING_DEDUP_SCOPE] = {"queue", "key"},
 };
 

@@ -81,6 +81,7 @@ enum setting_id {
     SETTING_ACK_TIMEOUT_SECS,
     SETTING_DISPATCH,    /* An enum dispatch_mode. */
     SETTING_DEDUP_SCOPE, /* An enum dedup_scope. */
+    SETTING_EXHAUST_ON,  /* An enum exhaust_on. */
     SETTING_COUNT
 };
 
@@ -96,6 +97,14 @@ enum dispatch_mode {
 enum dedup_scope {
     DEDUP_SCOPE_QUEUE,
     DEDUP_SCOPE_KEY, /* The messages with the same message key. */
+};
+
+/* When on-exhausted is applied to a message whose last lease has ended without a delete. */
+enum exhaust_on {
+    EXHAUST_ON_FAILURE, /* As soon as the lease ends. */
+    /* When the message would next be delivered, as in SQS. It waits in its queue until then, so
+     * a slow consumer can still delete it. */
+    EXHAUST_ON_DELIVERY,
 };
 
 /* The action for a message that is rejected or reaches max-deliveries. */

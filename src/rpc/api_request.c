@@ -76,6 +76,7 @@ api_new_release(const struct rpc_msg *reply)
     const struct api_request *receive =
         CONTAINER_OF(reply, const struct api_request, rpc);
     if (receive->operation != API_RECEIVE || receive->message_count == 0 ||
+        receive->attempt != 0 ||
         receive->messages[0].handle.lease == 0) /* Browsed messages have no leases. */
         return NULL;
     struct api_request *release = api_request_new(

@@ -170,6 +170,9 @@ struct api_request {
     bool has_lease; /* If false, the queue's lease-secs applies. */
     uint32_t wait_secs;
     uint32_t lease_secs;
+    /* A hash of the client's id for this RECEIVE request, or 0. A repeated request with the same
+     * hash gets the same messages and handles (broker/attempts.h). */
+    uint64_t attempt;
     /* Private to the gateway. The start time of a long poll, so that a retry waits only
      * for the remaining time. */
     uint64_t poll_started_ms;
@@ -247,7 +250,8 @@ struct api_request *api_request_new(enum api_operation verb,
  * client, and must not send it afterwards. `reply` is borrowed and may be any RPC
  * message. Any thread.
  *
- * Returns NULL if `reply` contains no leased message. Also returns NULL if memory is
+ * Returns NULL if `reply` contains no leased message, or if its request has an attempt id, because
+ * a repetition of that request may have delivered the same leases. Also returns NULL if memory is
  * exhausted, in which case the leases expire normally. */
 struct api_request *api_new_release(const struct rpc_msg *reply) MUST_USE;
 /* Returns true if api_new_release() created the RPC message. */

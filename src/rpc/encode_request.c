@@ -287,6 +287,7 @@ code_api(struct codec *c, struct api_request *api_request)
         CODE(c, api_request->has_lease);
         CODE(c, api_request->wait_secs);
         CODE(c, api_request->lease_secs);
+        CODE(c, api_request->attempt);
     } else if (api_request->operation == API_SEND) {
         for (unsigned i = 0; i < api_request->entries; i++)
             code_send(c, &api_request->send[i]);

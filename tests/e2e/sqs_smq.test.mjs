@@ -122,6 +122,27 @@ test("a key change is in effect on every node when the command returns", async (
   assert.deepEqual(await uses(third), all("InvalidClientTokenId"));
 });
 
+test("a FIFO batch with an invalid entry stores nothing", async () => {
+  const { QueueUrl } = await sqs(0, "CreateQueue", { QueueName: "whole.fifo", Attributes: { FifoQueue: "true", MaximumMessageSize: "1024" } });
+  const entry = (Id, more) => ({ Id, MessageBody: Id, MessageGroupId: "g", MessageDeduplicationId: Id, ...more });
+  for (const invalid of [{ MessageDeduplicationId: undefined }, { MessageBody: "x".repeat(1025) }, { MessageBody: "\0" }, { DelaySeconds: 1 }])
+    assert.equal((await sqs(1, "SendMessageBatch", { QueueUrl, Entries: [entry("a"), entry("b", invalid), entry("c")] })).status, 400);
+  assert.equal((await sqs(1, "ReceiveMessage", { QueueUrl })).Messages, undefined);
+});
+
+test("with a RedrivePolicy, a message stays in its queue until it would next be received", async () => {
+  const dead = { QueueUrl: (await sqs(0, "CreateQueue", { QueueName: "late-dead" })).QueueUrl };
+  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: "arn:aws:sqs:us-east-1:000000000000:late-dead", maxReceiveCount: 1 });
+  const { QueueUrl } = await sqs(0, "CreateQueue", { QueueName: "late", Attributes: { RedrivePolicy } });
+  await sqs(0, "SendMessage", { QueueUrl, MessageBody: "poison" });
+  const [{ ReceiptHandle }] = (await sqs(1, "ReceiveMessage", { QueueUrl })).Messages;
+  await sqs(1, "ChangeMessageVisibility", { QueueUrl, ReceiptHandle, VisibilityTimeout: 0 });
+  assert.equal((await sqs(2, "ReceiveMessage", dead)).Messages, undefined);
+  assert.equal((await sqs(2, "ReceiveMessage", { QueueUrl })).Messages, undefined);
+  const [letter] = (await sqs(2, "ReceiveMessage", dead)).Messages;
+  assert.equal((await sqs(2, "DeleteMessage", { ...dead, ReceiptHandle: letter.ReceiptHandle })).status, 200);
+});
+
 test("a failover between send, receive and delete loses and duplicates nothing", async () => {
   const leader = await cluster.waitLeader();
   const [one, two] = others(leader);
@@ -130,7 +151,13 @@ test("a failover between send, receive and delete loses and duplicates nothing",
   await again(one, "SendMessage", { MessageBody: "held" });
   const held = await again(one, "ReceiveMessage", { VisibilityTimeout: 600 });
   await again(one, "SendMessage", { MessageBody: "waiting" });
+  const fifo = { QueueUrl: (await again(one, "CreateQueue", { QueueName: "again.fifo", Attributes: { FifoQueue: "true" } })).QueueUrl };
+  await again(one, "SendMessage", { ...fifo, MessageBody: "once", MessageGroupId: "g", MessageDeduplicationId: "d" });
+  const attempt = { ...fifo, ReceiveRequestAttemptId: "attempt", VisibilityTimeout: 600, AttributeNames: ["All"] };
+  const lost = await again(one, "ReceiveMessage", attempt);
   await cluster.command("kill", String(leader));
+  assert.deepEqual(await again(two, "ReceiveMessage", attempt), lost);
+  assert.equal((await again(two, "DeleteMessage", { ...fifo, ReceiptHandle: lost.Messages[0].ReceiptHandle })).status, 200);
   const { Messages } = await again(one, "ReceiveMessage", { MaxNumberOfMessages: 10, VisibilityTimeout: 600 });
   assert.deepEqual(Messages.map((m) => m.Body), ["waiting"]);
   for (const [m] of [held.Messages, Messages]) assert.equal((await again(two, "DeleteMessage", { ReceiptHandle: m.ReceiptHandle })).status, 200);

@@ -106,6 +106,8 @@ enum broken {
     /* Only the leader stores the text with which a consumer explains why it failed to
      * process a message. */
     BROKEN_REASON,
+    BROKEN_ATTEMPT, /* A LEASE record omits the receive attempt. */
+    BROKEN_EXHAUST, /* A receive request gets a message that is exhausted. */
     BROKEN_DELETE, /* A delete is confirmed although its receipt handle was rejected. */
 
     BROKEN_CLOCK, /* The cluster clock mutants, which tests/sim/mutant.c describes. */

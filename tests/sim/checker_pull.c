@@ -11,11 +11,13 @@
  *                   was in the same reply and is not deleted.
  *   key-limit       With a key limit of 1, one message per key is leased at a time.
  *   undelivered     A lease that is released as undelivered never reaches a client.
+ *   same-attempt    A repeated receive request gets the same leases while they are unchanged.
  *   no-loss         A message exists until a client tries to delete it.
  *   sent-once       A message is stored once, however often it is sent.
  *
  * Leases are not fsynced, so a machine crash may undo one in MODE_CHAOS. */
 #include "base/mem.h"
+#include "broker/internal.h"
 #include "client.h"
 #include "queue/message_history.h"
 #include "rpc/error.h"
@@ -41,6 +43,7 @@ struct pulled {
     /* The serial number of the message with the same key that preceded this one in the reply of
      * its last delivery, or 0. */
     uint64_t follows;
+    uint64_t attempt; /* The attempt id of the request that got that delivery, or 0. */
     uint64_t passed_leases;   /* Bit n is set if a client was sent lease n. */
     uint64_t released_leases; /* Bit n is set if lease n was released as undelivered. */
     bool is_tried;            /* True if a delete was sent. */
@@ -67,6 +70,7 @@ pull_world(const struct sim *s)
         .has_tasks = has_tasks,
         .kind = bits / 8 % 2 == 0 ? TASK_MOVE : TASK_REDRIVE,
         .deliveries = has_tasks ? 1 + (bits % 5 == 0) : 3,
+        .exhaust_on = bits % 7 < 3 ? EXHAUST_ON_DELIVERY : EXHAUST_ON_FAILURE,
         .retention_secs = bits % 3 == 2 ? 4 : 0,
     };
 }
@@ -315,6 +319,36 @@ reported_settle(struct sim *s,
         hold(s, m, api_request->results[0].until_ms);
 }
 
+/* Checks that the reply to a repeated receive request has the leases of the earlier reply. The
+ * check applies only if those leases were certainly unchanged when the leader built the reply. */
+static void
+check_attempt(struct sim *s, uint64_t leader_ms, const struct api_request *reply)
+{
+    if (reply->attempt == 0 || s->options.mode != MODE_KILLS ||
+        pull_world(s).retention_secs != 0)
+        return;
+    const struct pulled *missing = NULL;
+    /* An empty reply has no time, but the leader built it before the present. */
+    uint64_t built_ms = reply->message_count > 0
+                            ? reply->messages[0].until_ms - 1000 * reply->lease_secs
+                            : leader_ms;
+    for (uint64_t i = 0; i < s->pulls->count; i++) {
+        const struct pulled *m = &s->pulls->all[i];
+        if (m->attempt != reply->attempt)
+            continue;
+        if (m->is_tried || built_ms >= m->until_ms)
+            return;
+        bool is_in_reply = false;
+        for (uint32_t j = 0; j < reply->message_count; j++)
+            is_in_reply |= by_body(s, reply->messages[j].body) == m &&
+                           reply->messages[j].handle.lease == m->lease;
+        missing = is_in_reply ? missing : m;
+    }
+    if (missing != NULL)
+        sim_violation(s, "same-attempt: a repeated receive does not get p%llu again",
+                      (unsigned long long)key_of(s, missing));
+}
+
 void
 pull_reported(struct sim *s,
               const struct sim_conn *conn,
@@ -328,6 +362,8 @@ pull_reported(struct sim *s,
     if (api_request->code != 0)
         return; /* A failover may have undone the creation of the queue. */
     s->counts.calls++;
+    check_attempt(s, replica_broker(s->nodes[conn->leader].replica)->clock.time_ms,
+                  api_request);
     if (api_request->operation == API_SEND && api_request->results[0].code == 0) {
         struct pulled *m = &s->pulls->all[c->pull.sent - 1];
         s->counts.repeated += !uuid_is_zero(&m->id);
@@ -346,6 +382,12 @@ pull_reported(struct sim *s,
         bind_id(s, m, &got->handle.id);
         if (api_request->operation == API_PEEK)
             continue;
+        if (api_request->attempt != 0 && api_request->attempt == m->attempt &&
+            got->handle.lease == m->lease) {
+            hold(s, m, got->until_ms); /* A repetition is not a new delivery. */
+            continue;
+        }
+        m->attempt = api_request->attempt;
         check_given(s, c, m, got, api_request->lease_secs);
         m->deliveries = got->deliveries;
         m->lease = got->handle.lease;

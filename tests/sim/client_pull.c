@@ -1,6 +1,6 @@
 /* Simulated clients of the SQS and SMQ APIs, which use a separate queue. They send
  * messages, receive them with a lease, and then delete, release, extend or abandon
- * them. They also peek, use expired receipt handles, retry sends, and start, list and
+ * them. They also peek, use expired receipt handles, retry sends and receives, and start, list and
  * cancel tasks. checker_pull.c and checker_tasks.c check the replies. */
 #include "client.h"
 
@@ -32,6 +32,7 @@ has_queue(struct sim *s)
     else if (world.kind == TASK_MOVE)
         spec.name = dead_name; /* The dead-letter queue must exist first. */
     spec.settings[SETTING_MAX_DELIVERIES] = world.deliveries;
+    spec.settings[SETTING_EXHAUST_ON] = world.exhaust_on;
     spec.settings[SETTING_RETENTION_SECS] = world.retention_secs;
     spec.settings[SETTING_DEDUP_WINDOW_SECS] =
         setting_info(SETTING_DEDUP_WINDOW_SECS)->max;
@@ -98,11 +99,33 @@ start_redrive(struct sim *s)
     sim_node_wake(s, n);
 }
 
+/* Creates the first request of the client's receive attempt, or a repetition. The lease time is always the
+ * longest, so that a repetition whose reply is lost never shortens a lease. */
+static struct api_request *
+make_attempt(struct sim *s, const struct sim_client *c)
+{
+    struct api_request *api_request =
+        api_request_new(API_RECEIVE, c->conn->number, slice_from_text(PULL_QUEUE),
+                        c->pull.attempt_entries);
+    assert(api_request != NULL);
+    api_request->has_lease = api_request->has_wait = true;
+    api_request->lease_secs = PULL_LEASE_SECS;
+    api_request->wait_secs = (uint32_t)sim_range(s, 0, 1);
+    api_request->attempt = c->pull.attempt;
+    return api_request;
+}
+
 static struct api_request *
 make_receive(struct sim *s, struct sim_client *c)
 {
     /* The client processes only the first message of a batch, and abandons the others. */
     bool is_batch = pull_world(s).key_mode == KEY_MODE_ORDERED && sim_chance(s, 500);
+    if (sim_chance(s, 250)) {
+        c->pull.attempt = s->now_us << 24 | (uint64_t)(c->id + 1) << 8;
+        c->pull.attempt_entries = is_batch ? 3 : 1;
+        c->pull.has_handle = false;
+        return make_attempt(s, c);
+    }
     struct api_request *api_request =
         api_request_new(sim_chance(s, 100) ? API_PEEK : API_RECEIVE, c->conn->number,
                         slice_from_text(PULL_QUEUE), is_batch ? 3 : 1);
@@ -141,7 +164,9 @@ send_request(struct sim *s, struct sim_client *c)
         world.has_tasks && !s->is_stopping && c->pull.sent != 0 && sim_chance(s, 80);
     if (is_for_task && world.kind == TASK_REDRIVE && has_queue(s))
         start_redrive(s);
-    if (is_for_task && world.kind == TASK_MOVE)
+    if (c->pull.attempt != 0)
+        api_request = make_attempt(s, c);
+    else if (is_for_task && world.kind == TASK_MOVE)
         api_request = make_move(s, c);
     else if (c->pull.has_handle && s->now_us < c->pull.busy_until_us)
         return;
@@ -190,6 +215,9 @@ void
 pull_got(struct sim *s, struct sim_client *c, const struct api_request *api_request)
 {
     c->pull.conn = 0;
+    if (c->pull.attempt != 0 && api_request->message_count > 0 && sim_chance(s, 700))
+        return; /* The client acts as if the reply were lost, and repeats its request. */
+    c->pull.attempt = 0;
     if (api_request->operation == API_RECEIVE && api_request->message_count > 0) {
         c->pull.handle = api_request->messages[0].handle;
         c->pull.has_handle = true;

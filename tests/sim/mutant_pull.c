@@ -1,12 +1,16 @@
-/* The mutants of deduplication, retention and tasks. mutant_wrap.c explains the
+/* The mutants of deduplication, retention, receive requests and tasks. mutant_wrap.c explains the
  * wrapping. */
 #include "broker/api.h"
+#include "broker/attempts.h"
+#include "broker/expiry.h"
+#include "broker/internal.h"
 #include "broker/timer.h"
 #include "mutant.h"
 #include "queue/admin.h"
 #include "queue/dedup.h"
 #include "queue/producer.h"
 #include "queue/task.h"
+#include "queue/waiting.h"
 #include "rpc/error.h"
 
 struct queue *__real_queue_create(struct state *s,
@@ -119,4 +123,29 @@ __wrap_api_reply(struct broker *b, struct api_request *api_request, uint64_t tag
         mutant_breaks(BROKEN_DELETE))
         api_request->results[0].code = FAILURE_GONE;
     __real_api_reply(b, api_request, tag);
+}
+
+WRAPPED(attempts_lease_value);
+
+uint64_t
+__wrap_attempts_lease_value(const struct api_request *request)
+{
+    return request->attempt != 0 && mutant_breaks(BROKEN_ATTEMPT)
+               ? 0
+               : __real_attempts_lease_value(request);
+}
+
+WRAPPED(expiry_next_ready);
+
+struct message *
+__wrap_expiry_next_ready(struct broker *b,
+                         struct leader_queue *lq,
+                         const struct message *last)
+{
+    struct message *m = waiting_ready_in_batch(lq->queue, last, b->clock.time_ms);
+    bool is_exhausted = m != NULL && message_is_exhausted(m) &&
+                        !message_is_expired(m, b->clock.time_ms);
+    return is_exhausted && mutant_breaks(BROKEN_EXHAUST)
+               ? m
+               : __real_expiry_next_ready(b, lq, last);
 }

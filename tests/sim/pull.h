@@ -19,6 +19,7 @@ struct pull_world {
     /* The key mode. Each message has one of two message keys. */
     enum key_mode key_mode;
     uint32_t deliveries; /* The delivery limit. */
+    enum exhaust_on exhaust_on;
     uint32_t retention_secs;
     bool has_tasks;
     enum task_kind kind; /* With TASK_MOVE, dead letters go to PULL_DEAD_QUEUE. */
@@ -36,6 +37,10 @@ struct pull_client {
     struct api_receipt_handle handle;
     /* How often the message had been delivered when that handle was issued. */
     uint32_t given;
+    /* The attempt id of the client's last receive request, or 0 if the client will not repeat that
+     * request. */
+    uint64_t attempt;
+    uint8_t attempt_entries; /* The number of messages that the attempt asks for. */
     bool is_unsure; /* True if the client's last send request has no reply yet. */
     /* The redrive or move task, as a reply last described it. */
     struct queue_task task;

@@ -28,6 +28,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_paging.c \
 	tests/unit/broker/test_rpc.c \
 	tests/unit/broker/test_queues.c \
+	tests/unit/broker/test_receive.c \
 	tests/unit/broker/test_replay.c \
 	tests/unit/broker/test_dispatch.c \
 	tests/unit/broker/test_retry.c \

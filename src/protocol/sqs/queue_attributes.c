@@ -185,6 +185,10 @@ set_redrive_policy(struct request_state *a,
                           "The access key needs the publish permission on the dead "
                           "letter queue in RedrivePolicy.");
     api_request->has_dead_letter_queue = true;
+    api_request->settings[api_request->setting_count++] = (struct api_setting){
+        .id = SETTING_EXHAUST_ON,
+        .is_default = true,
+        .value = text.size == 0 ? EXHAUST_ON_FAILURE : EXHAUST_ON_DELIVERY};
     api_request->target_size = (uint8_t)target.size;
     if (target.size > 0)
         memcpy(api_request->target, target.data, target.size);

@@ -112,6 +112,20 @@ check_receive(const struct request_state *a)
     return error;
 }
 
+/* Returns a non-zero hash of the ReceiveRequestAttemptId. The hash includes the access key, so that
+ * applications with different keys cannot get each other's messages by using the same id. */
+static uint64_t
+hash_attempt(const struct request_state *a)
+{
+    struct bytes *text = &a->thread_context->scratch;
+    uint8_t digest[SHA256_BYTES];
+    bytes_clear(text);
+    bytes_put_u32(text, a->signer.key->number);
+    bytes_put_slice(text, a->in->attempt);
+    hash_sha256(&a->thread_context->hasher, slice_of(text->data, text->size), digest);
+    return get_u64(digest) | 1;
+}
+
 struct sqs_request_result
 receive_request(struct request_state *a)
 {
@@ -126,6 +140,8 @@ receive_request(struct request_state *a)
     if (api_request == NULL)
         return sqs_request_ok(NULL);
     save_wanted_names(a);
+    if (a->is_fifo && in->attempt.size > 0)
+        api_request->attempt = hash_attempt(a);
     api_request->has_wait = in->wait.is_present;
     api_request->has_lease = visibility.is_present;
     api_request->wait_secs = api_request->has_wait ? (uint32_t)in->wait.value : 0;

@@ -37,6 +37,7 @@ main(void)
     srunner_add_suite(runner, suite_dispatch());
     srunner_add_suite(runner, suite_retry());
     srunner_add_suite(runner, suite_late_delete());
+    srunner_add_suite(runner, suite_receive());
     srunner_add_suite(runner, suite_lease());
     srunner_add_suite(runner, suite_send());
     srunner_add_suite(runner, suite_producer());

@@ -106,6 +106,17 @@ START_TEST(an_earlier_handle_deletes_a_redelivered_message)
 }
 END_TEST
 
+START_TEST(an_earlier_handle_deletes_after_a_lease_that_reached_no_client)
+{
+    send_text(&w, "job", 0);
+    struct api_receipt_handle first = receive_and_time_out();
+    struct api_request *lost = execute(&w, demo_request(API_RECEIVE, 1, 1));
+    ck_assert_ptr_null(execute(&w, api_new_release(&lost->rpc)));
+    rpc_free(&lost->rpc);
+    ck_assert_uint_eq(delete_late(&first), 0);
+}
+END_TEST
+
 START_TEST(an_earlier_handle_deletes_a_message_that_a_subscriber_has)
 {
     set_setting(&w, SETTING_DEFAULT_DURABILITY, (uint64_t)_i);
@@ -273,6 +284,7 @@ suite_late_delete(void)
                         0, 3);
     tcase_add_loop_test(tc, an_earlier_handle_does_not_release_a_key_that_is_in_flight,
                         0, 2);
+    tcase_add_test(tc, an_earlier_handle_deletes_after_a_lease_that_reached_no_client);
     tcase_add_test(tc, a_message_without_a_key_has_no_order_to_protect);
     tcase_add_test(tc, a_fifo_queue_rejects_an_expired_handle);
     tcase_add_test(tc, a_handle_that_was_never_issued_is_rejected);

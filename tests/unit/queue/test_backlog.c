@@ -82,7 +82,7 @@ lease(struct queue *q, const struct uuid *id)
 {
     struct record record = {.type = RECORD_LEASE, .queue = q->number};
     record.lease = (struct record_lease){
-        *id, queue_message(q, id)->delivery.lease + 1, rig.now_ms + 1000000, {2, 1}};
+        *id, queue_message(q, id)->delivery.lease + 1, rig.now_ms + 1000000, {2, 1}, 0};
     rig_apply(&rig, &record);
 }
 

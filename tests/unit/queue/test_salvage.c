@@ -181,7 +181,7 @@ START_TEST(a_corrupt_message_is_dead_lettered_as_damaged_with_its_body)
 {
     struct message *m = apply_corrupt();
     apply_one((struct record){.type = RECORD_MOVE_TO_DLQ,
-                              .message = {.id = ids[0], .is_damaged = 1}});
+                              .message = {.id = ids[0], .cause = MOVE_DAMAGED}});
     ck_assert_int_eq(m->state, MESSAGE_DEAD);
     ck_assert_int_eq(m->dead_reason, DEAD_DAMAGED);
     ck_assert(slice_equal(message_body(m), slice_from_text("The first body")));
@@ -222,8 +222,9 @@ START_TEST(a_snapshot_preserves_corrupt_messages_and_dead_letters)
         rig_check(loaded);
         state_free(loaded);
         if (round == 0)
-            apply_one((struct record){.type = RECORD_MOVE_TO_DLQ,
-                                      .message = {.id = ids[0], .is_damaged = 1}});
+            apply_one(
+                (struct record){.type = RECORD_MOVE_TO_DLQ,
+                                .message = {.id = ids[0], .cause = MOVE_DAMAGED}});
     }
 }
 END_TEST

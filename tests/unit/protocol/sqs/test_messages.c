@@ -303,16 +303,142 @@ START_TEST(a_receive_waits_for_the_core)
 }
 END_TEST
 
+/* Sends a message with one attribute, and returns the reply. */
+static const char *
+send_attribute(struct rig *r,
+               const char *name,
+               const char *type,
+               const char *text,
+               const char *more)
+{
+    char body[1024];
+    snprintf(body, sizeof(body),
+             "{\"QueueUrl\":\"jobs\",\"MessageBody\":\"x\",\"MessageAttributes\":{"
+             "\"%s\":{\"DataType\":\"%s\",\"StringValue\":\"%s\"%s}}}",
+             name, type, text, more);
+    return rig_json(r, "SendMessage", body);
+}
+
+START_TEST(message_attributes_follow_the_rules_for_names_and_values)
+{
+    static const char *const bad_names[] = {"aWs.x", "AMAZON.x", ".a",
+                                            "a.",    "a..b",     "a\xc2\xa7"};
+    static const char *const numbers[] = {
+        "-0.0e999", "1e126", "0.001e-125", "9.9e125",
+        "00123456789012345678.9012345678901234567800"};
+    static const char *const bad_numbers[] = {
+        "1.1e126", "1e-129", "1e99999999999999999999",
+        "123456789012345678901234567890123456789"};
+    struct rig r;
+    rig_init(&r);
+    make_queue(&r, "\"");
+    for (size_t i = 0; i < COUNT_OF(bad_names); i++) {
+        const char *reply = send_attribute(&r, bad_names[i], "String", "x", "");
+        assert_has(reply, "InvalidParameterValue");
+        assert_has(reply, bad_names[i]);
+    }
+    for (size_t i = 0; i < COUNT_OF(numbers); i++)
+        assert_has(send_attribute(&r, "n", "Number", numbers[i], ""), "MessageId");
+    for (size_t i = 0; i < COUNT_OF(bad_numbers); i++)
+        assert_has(send_attribute(&r, "n", "Number", bad_numbers[i], ""),
+                   "attribute 'n'");
+    assert_has(send_attribute(&r, "\\ud800\\u0001", "String", "x", ""),
+               "attribute '??");
+    assert_has(send_attribute(&r, "awsome.\xc3\xb8", "String", "x",
+                              ",\"StringListValues\":[]"),
+               "MessageId");
+    assert_has(
+        send_attribute(&r, "a", "String", "x", ",\"StringListValues\":[\"y\",{}]"),
+        "UnsupportedOperation");
+    assert_has(send_attribute(&r, "a", "String", "x", ",\"BinaryValue\":\"AP8K\""),
+               "must not have both");
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(wildcards_select_message_attributes)
+{
+    static const struct {
+        const char *pattern;
+        bool matches;
+    } cases[] = {{"*", true},       {".*", true},       {"ord.*", true},
+                 {"order.*", true}, {"order.id", true}, {"order", false},
+                 {"ord*", false},   {"orders.*", false}};
+    struct rig r;
+    char body[256];
+    rig_init(&r);
+    make_queue(&r, "\"");
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        send_attribute(&r, "order.id", "String", "x", "");
+        snprintf(body, sizeof(body),
+                 "{\"QueueUrl\":\"jobs\",\"MessageAttributeNames\":[\"%s\"]}",
+                 cases[i].pattern);
+        const char *got = rig_json(&r, "ReceiveMessage", body);
+        assert_has(got, "Body");
+        ck_assert_msg((strstr(got, "order.id") != NULL) == cases[i].matches, "%s",
+                      body);
+    }
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(the_trace_header_applies_to_messages_without_their_own)
+{
+    struct rig r;
+    rig_init(&r);
+    make_queue(&r, "\"");
+    struct bytes request = rig_sign(
+        &r, "/",
+        "x-amz-target: AmazonSQS.SendMessageBatch\r\nx-amzn-trace-id: Root=1\r\n",
+        slice_from_text(
+            "{\"QueueUrl\":\"jobs\",\"Entries\":[{\"Id\":\"a\",\"MessageBody\":\"a\"},"
+            "{\"Id\":\"b\",\"MessageBody\":\"b\",\"MessageSystemAttributes\":{"
+            "\"AWSTraceHeader\":"
+            "{\"DataType\":\"String\",\"StringValue\":\"Root=2\"}}}]}"));
+    assert_has(rig_send(&r, slice_of(request.data, request.size)), "Successful");
+    bytes_fini(&request);
+    const char *got = rig_json(&r, "ReceiveMessage",
+                               "{\"QueueUrl\":\"jobs\",\"MaxNumberOfMessages\":2,"
+                               "\"AttributeNames\":[\"AWSTraceHeader\"]}");
+    assert_has(got, "\"a\",\"Attributes\":{\"AWSTraceHeader\":\"Root=1\"}");
+    assert_has(got, "\"b\",\"Attributes\":{\"AWSTraceHeader\":\"Root=2\"}");
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(each_failed_entry_has_its_own_error_text)
+{
+    struct rig r;
+    rig_init(&r);
+    make_queue(&r, "\"");
+    const char *reply =
+        rig_json(&r, "SendMessageBatch",
+                 "{\"QueueUrl\":\"jobs\",\"Entries\":["
+                 "{\"Id\":\"a\",\"MessageBody\":\"x\",\"DelaySeconds\":901},"
+                 "{\"Id\":\"b\",\"MessageBody\":\"x\"},"
+                 "{\"Id\":\"c\",\"MessageBody\":\"x\",\"MessageGroupId\":\"a b\"}]}");
+    assert_has(reply, "DelaySeconds must be 0 to 900, but it is 901.");
+    assert_has(reply, "\"Successful\":[{\"Id\":\"b\"");
+    assert_has(reply, "but it is 'a b'.");
+    rig_fini(&r);
+}
+END_TEST
+
 Suite *
 suite_messages(void)
 {
-    const TTest *const tests[] = {json_in_json_out,
-                                  form_in_xml_out,
-                                  json_and_form_requests_produce_the_same_message,
-                                  invalid_messages_are_refused,
-                                  batches_fail_entirely_or_by_entry,
-                                  receipt_handle_is_bound_to_its_queue_and_delivery,
-                                  fifo_queues_require_group_and_deduplication_ids,
-                                  a_receive_waits_for_the_core};
+    const TTest *const tests[] = {
+        json_in_json_out,
+        form_in_xml_out,
+        json_and_form_requests_produce_the_same_message,
+        invalid_messages_are_refused,
+        batches_fail_entirely_or_by_entry,
+        receipt_handle_is_bound_to_its_queue_and_delivery,
+        fifo_queues_require_group_and_deduplication_ids,
+        a_receive_waits_for_the_core,
+        message_attributes_follow_the_rules_for_names_and_values,
+        wildcards_select_message_attributes,
+        the_trace_header_applies_to_messages_without_their_own,
+        each_failed_entry_has_its_own_error_text};
     return suite_of("messages", tests, COUNT_OF(tests));
 }

@@ -77,7 +77,7 @@ START_TEST(excess_attributes_entries_and_parameters_are_refused)
         bytes_printf(&body, "%s\"a%d\":{\"DataType\":\"String\",\"StringValue\":\"x\"}",
                      i == 0 ? "" : ",", i);
     bytes_put_text(&body, "}}");
-    assert_has(rig_json(&r, "SendMessage", text_of(&body)), "at most 10 attributes");
+    assert_has(rig_json(&r, "SendMessage", text_of(&body)), "at most 10 MessageAttributes");
     bytes_clear(&body);
     bytes_put_text(&body, "Action=SendMessageBatch&QueueUrl=jobs");
     for (int i = 0; i < 1000; i++)
