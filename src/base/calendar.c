@@ -4,13 +4,16 @@
 
 #include <string.h>
 
-#define SECOND_MS  INT64_C(1000)
-#define MINUTE_MS  (60 * SECOND_MS)
-#define HOUR_MS    (60 * MINUTE_MS)
-#define DAY_MS     (24 * HOUR_MS)
-#define DIGITS     "0123456789"
+#define SECOND_MS    INT64_C(1000)
+#define MINUTE_MS    (60 * SECOND_MS)
+#define HOUR_MS      (60 * MINUTE_MS)
+#define DAY_MS       (24 * HOUR_MS)
+#define DAY_SECS     86400
+#define ERA_DAYS     146097
+#define DAYS_TO_1970 719468 /* The days from 1 March of the year 0 to 1 January 1970. */
+#define DIGITS       "0123456789"
 /* The maximum number of digits in one number of a time or duration. */
-#define DIGITS_MAX 9
+#define DIGITS_MAX   9
 
 static bool
 is_leap(uint32_t year)
@@ -140,4 +143,27 @@ calendar_parse(const char *text, uint64_t now_ms, uint64_t *ret_ms)
         return ST_INVALID;
     *ret_ms = (uint64_t)ms;
     return ST_OK;
+}
+
+/* Days are counted in eras of 400 years that begin on 1 March, so that a leap day is the last day
+ * of its year. */
+struct calendar_time
+calendar_time_of(uint64_t secs)
+{
+    uint64_t days = secs / DAY_SECS + DAYS_TO_1970;
+    uint64_t of_era = days % ERA_DAYS;
+    uint64_t year_of_era =
+        (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
+    uint64_t of_year =
+        of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+    uint64_t month = (5 * of_year + 2) / 153; /* Month 0 is March. */
+    bool is_next_year = month >= 10;
+    return (struct calendar_time){
+        .year = (unsigned)(days / ERA_DAYS * 400 + year_of_era + is_next_year),
+        .month = (unsigned)(is_next_year ? month - 9 : month + 3),
+        .day = (unsigned)(of_year - (153 * month + 2) / 5 + 1),
+        .hour = (unsigned)(secs / 3600 % 24),
+        .minute = (unsigned)(secs / 60 % 60),
+        .second = (unsigned)(secs % 60),
+    };
 }

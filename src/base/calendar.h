@@ -5,6 +5,18 @@
 
 #include "base/bytes.h"
 
+/* A date and a time of day in UTC. */
+struct calendar_time {
+    unsigned year;
+    unsigned month; /* 1 to 12 */
+    unsigned day;
+    unsigned hour;
+    unsigned minute;
+    unsigned second;
+};
+
+/* Returns the date and time that is `secs` seconds after the start of 1970. */
+struct calendar_time calendar_time_of(uint64_t secs);
 /* Returns the number of days in a month (1 to 12). */
 uint32_t calendar_month_days(uint32_t year, uint32_t month);
 /* Returns the number of days since 1 January 1970. The date must not be earlier. */

@@ -25,6 +25,14 @@ name_is_topic(struct slice name)
            memcmp(name.data, TOPIC_NAME_PREFIX, TOPIC_NAME_PREFIX_BYTES) == 0;
 }
 
+/* Returns true if the name ends in ".fifo", which marks a FIFO queue in SQS and a FIFO topic
+ * in SNS. */
+static inline bool
+name_is_fifo(struct slice name)
+{
+    return name.size >= 5 && memcmp(slice_end(name) - 5, ".fifo", 5) == 0;
+}
+
 /* Returns the name without TOPIC_NAME_PREFIX. A name without that prefix is returned
  * unchanged. The result borrows from `name`. */
 static inline struct slice

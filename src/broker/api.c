@@ -63,15 +63,22 @@ api_authorize(struct broker *b, const struct queue *q, struct api_request *reque
     return 0;
 }
 
-/* Returns the queue or topic that the request names, or NULL. Operations on queues never find a topic. An operation on
- * messages finds a topic by its plain name only if no queue has that name. */
+/* Returns the queue or topic that the request names, or NULL. Operations on queues never find a
+ * topic. An operation on messages finds a topic by its plain name only if no queue has that name and
+ * SNS has not created the topic. */
 static const struct queue *
 api_target(const struct broker *b, const struct api_request *request)
 {
     struct slice name = slice_of(request->queue, request->queue_size);
-    if (request->operation < API_QUEUE_CREATE)
-        return state_queue_or_topic(b->state, name);
-    return name_is_topic(name) ? NULL : state_queue_by_name(b->state, name);
+    if (request->operation >= API_QUEUE_CREATE)
+        return name_is_topic(name) == (request->operation >= API_TOPIC_CREATE)
+                   ? state_queue_by_name(b->state, name)
+                   : NULL;
+    const struct queue *q = state_queue_or_topic(b->state, name);
+    if (q != NULL && q->topic != NULL && !name_is_topic(name) &&
+        metadata_attribute(metadata_slice(q->metadata), METADATA_CREATED_BY).size > 0)
+        return NULL;
+    return q;
 }
 
 void
@@ -86,6 +93,13 @@ api_handle(struct broker *b, struct api_request *request)
     if (request->operation >= API_QUEUE_CREATE &&
         request->operation <= API_QUEUE_SOURCES) {
         api_queue(b, q, request);
+        return;
+    }
+    if (request->operation >= API_TOPIC_CREATE) {
+        if (request->operation >= API_SUBSCRIPTION_CREATE)
+            api_subscription(b, q, request);
+        else
+            api_topic(b, q, request);
         return;
     }
     if (q == NULL || (q->topic != NULL && request->operation != API_SEND)) {
@@ -119,6 +133,16 @@ api_handle(struct broker *b, struct api_request *request)
     case API_QUEUE_DELETE:
     case API_QUEUE_LIST:
     case API_QUEUE_SOURCES:
+    case API_TOPIC_CREATE:
+    case API_TOPIC_SET:
+    case API_TOPIC_GET:
+    case API_TOPIC_DELETE:
+    case API_TOPIC_LIST:
+    case API_SUBSCRIPTION_CREATE:
+    case API_SUBSCRIPTION_SET:
+    case API_SUBSCRIPTION_GET:
+    case API_SUBSCRIPTION_DELETE:
+    case API_SUBSCRIPTION_LIST:
         break;
     }
     api_refuse(b, request, FAILURE_COMMAND);

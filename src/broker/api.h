@@ -1,12 +1,14 @@
 /* Handles API requests (rpc/api_request.h), which name their queue and need no login
- * session. The SQS and SMQ APIs use them.
+ * session. The SQS, SNS and SMQ APIs use them.
  *
  *   api_send.c     SEND
  *   api_receive.c  RECEIVE and PEEK, including long polls
  *   api_settle.c   DELETE and EXTEND
  *   api_purge.c    PURGE
  *   api_move.c     START, LIST and CANCEL of moves
- *   api_queue.c    CREATE, SET, GET, DELETE, LIST and SOURCES of queues */
+ *   api_queue.c    CREATE, SET, GET, DELETE, LIST and SOURCES of queues
+ *   api_topic.c    CREATE, SET, GET, DELETE and LIST of topics
+ *   api_subscription.c  CREATE, SET, GET, DELETE and LIST of subscriptions */
 #ifndef HF_BROKER_API_H
 #define HF_BROKER_API_H
 
@@ -53,6 +55,26 @@ void api_move(struct broker *b, struct leader_queue *lq, struct api_request *req
 
 /* Creates, changes, describes, deletes or lists queues. q is the queue that the request names, or NULL if none exists. */
 void api_queue(struct broker *b, const struct queue *q, struct api_request *request);
+/* Creates, changes, describes, deletes or lists topics. `topic` is the topic that the request names,
+ * or NULL. */
+void
+api_topic(struct broker *b, const struct queue *topic, struct api_request *request);
+/* Creates, changes, describes, deletes or lists subscriptions. `topic` is the topic that the request
+ * names, or NULL. */
+void api_subscription(struct broker *b,
+                      const struct queue *topic,
+                      struct api_request *request);
+/* Returns the first topic whose plain name sorts at or after `name`, or NULL. If `strictly` is true,
+ * skips an exact match. state_queue_next() returns the following topics, and then queues. */
+const struct queue *
+api_topic_from(const struct broker *b, struct slice name, bool strictly);
+/* Converts a status from broker/operate.c to an error code for clients. */
+unsigned api_code_of(enum status status);
+/* Calls api_reply() with required_batch if `code` is 0, and otherwise api_refuse(). */
+void api_finish(struct broker *b,
+                struct api_request *request,
+                unsigned code,
+                uint64_t required_batch);
 /* Compares the settings and the metadata changes of a request to create a queue or topic with the
  * existing one, q. Returns 0 if they match. Otherwise describes the difference in the request's
  * reply fields and returns FAILURE_QUEUE_DIFFERS. */

@@ -20,9 +20,8 @@ queue_name(const struct api_request *request)
     return slice_of(request->queue, request->queue_size);
 }
 
-/* Converts a status from broker/operate.c to an error code for clients. */
-static unsigned
-code_of(enum status status)
+unsigned
+api_code_of(enum status status)
 {
     switch (status) {
     case ST_OK:
@@ -51,8 +50,8 @@ code_of(enum status status)
     return FAILURE_INTERNAL;
 }
 
-static void
-finish(struct broker *b, struct api_request *request, unsigned code, uint64_t batch)
+void
+api_finish(struct broker *b, struct api_request *request, unsigned code, uint64_t batch)
 {
     if (code != 0)
         api_refuse(b, request, code);
@@ -189,7 +188,7 @@ create_new(struct broker *b, struct api_request *request, uint64_t *ret_batch)
         batch_unpin(b);
         code = st == ST_RANGE    ? FAILURE_QUEUES
                : st == ST_DENIED ? FAILURE_QUOTA_QUEUES
-                                 : code_of(st);
+                                 : api_code_of(st);
     }
     bytes_fini(&map);
     request->is_new = code == 0;
@@ -213,7 +212,7 @@ create(struct broker *b, const struct queue *q, struct api_request *request)
     } else {
         code = create_new(b, request, &batch);
     }
-    finish(b, request, code, batch);
+    api_finish(b, request, code, batch);
 }
 
 unsigned
@@ -235,8 +234,8 @@ api_queue_change(struct broker *b,
     if (changes_map)
         batch_pin(b);
     if (code == 0 && set.count > 0)
-        code =
-            code_of(broker_set_settings(b, slice_from_text(q->name), &set, ret_batch));
+        code = api_code_of(
+            broker_set_settings(b, slice_from_text(q->name), &set, ret_batch));
     if (code == 0 && changes_map)
         *ret_batch = broker_metadata_store(b, q, slice_of(map.data, map.size));
     if (changes_map)
@@ -253,7 +252,7 @@ set(struct broker *b, const struct queue *q, struct api_request *request)
                     : is_target_denied(b, q, request)
                         ? FAILURE_REDRIVE_DENIED
                         : api_queue_change(b, q, request, &batch);
-    finish(b, request, code, batch);
+    api_finish(b, request, code, batch);
 }
 
 static void
@@ -293,7 +292,7 @@ static void delete (struct broker *b, struct api_request *request)
 {
     uint64_t batch = 0;
     enum status st = broker_delete_queue(b, queue_name(request), &batch);
-    finish(b, request, code_of(st), batch);
+    api_finish(b, request, api_code_of(st), batch);
 }
 
 /* --- Lists --- */

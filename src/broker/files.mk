@@ -13,6 +13,8 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/api_receive.c \
 	src/broker/api_send.c \
 	src/broker/api_settle.c \
+	src/broker/api_subscription.c \
+	src/broker/api_topic.c \
 	src/broker/archive.h \
 	src/broker/attempts.c src/broker/attempts.h \
 	src/broker/audit.c src/broker/audit.h \

@@ -37,7 +37,7 @@ decoded_init(struct decoded *o, const struct message *m)
     uuid_format(&m->id, o->id);
     if (m->is_damaged)
         return;
-    content_init(&o->content, m->body, &m->fields, ATTRIBUTES_NONE);
+    content_init(&o->content, &m->id, m->body, &m->fields, ATTRIBUTES_NONE);
     enum status st = o->content.type == BODY_TEXT
                          ? json_unescape(o->content.body, &o->body)
                          : base64_decode(o->content.body, &o->body);

@@ -2,7 +2,8 @@
  * the decoder checks every size. */
 #include "encoding/sqs_block.h"
 
-#define MD5_BYTES 16
+#define MD5_BYTES      16
+#define HAS_SNS_FIELDS 0x8000u
 
 void
 sqs_block_put(const struct sqs_block *sqs_block, struct bytes *out)
@@ -14,8 +15,16 @@ sqs_block_put(const struct sqs_block *sqs_block, struct bytes *out)
     bytes_put_slice(out, sqs_block->sender);
     bytes_put_u8(out, (uint8_t)sqs_block->dedup.size);
     bytes_put_slice(out, sqs_block->dedup);
-    bytes_put_u16(out, (uint16_t)sqs_block->trace.size);
+    bool has_sns_fields = sqs_block->region.size > 0;
+    bytes_put_u16(
+        out, (uint16_t)(sqs_block->trace.size | (has_sns_fields ? HAS_SNS_FIELDS : 0)));
     bytes_put_slice(out, sqs_block->trace);
+    if (has_sns_fields) {
+        bytes_put_u8(out, (uint8_t)sqs_block->region.size);
+        bytes_put_slice(out, sqs_block->region);
+        bytes_put_u16(out, (uint16_t)sqs_block->subject.size);
+        bytes_put_slice(out, sqs_block->subject);
+    }
     bytes_put_u8(out, sqs_block->count);
     bytes_put_slice(out, sqs_block->attributes);
 }
@@ -27,7 +36,12 @@ sqs_block_read(struct slice block, struct sqs_block *ret_sqs_block)
     struct sqs_block sqs_block = {.body_md5 = read_slice(&r, MD5_BYTES).data};
     sqs_block.sender = read_slice(&r, read_u8(&r));
     sqs_block.dedup = read_slice(&r, read_u8(&r));
-    sqs_block.trace = read_slice(&r, read_u16(&r));
+    unsigned trace_size = read_u16(&r);
+    sqs_block.trace = read_slice(&r, trace_size & ~HAS_SNS_FIELDS);
+    if ((trace_size & HAS_SNS_FIELDS) != 0) {
+        sqs_block.region = read_slice(&r, read_u8(&r));
+        sqs_block.subject = read_slice(&r, read_u16(&r));
+    }
     sqs_block.count = read_u8(&r);
     sqs_block.attributes = read_slice(&r, reader_left(&r));
     if (r.bad)

@@ -1,4 +1,4 @@
-/* Encodes and decodes the SQS block, which is the metadata that the SQS API stores with
+/* Encodes and decodes the SQS block, which is the metadata that the SQS and SNS APIs store with
  * a message.
  *
  * The block is stored after the message's body and key, as attributes of the kind
@@ -10,7 +10,10 @@
  *   16 bytes  MD5 of the unescaped body, with which a consumer verifies the body
  *   u8        size of the sender's access key id, followed by the id
  *   u8        size of MessageDeduplicationId (0 if absent), followed by the id
- *   u16       size of AWSTraceHeader (0 if absent), followed by its text
+ *   u16       size of AWSTraceHeader (0 if absent), followed by its text. The size has its
+ *             highest bit set if the message was published through SNS.
+ *   u8        only for SNS: size of the publisher's region, followed by the region
+ *   u16       only for SNS: size of the Subject (0 if absent), followed by its text
  *   u8        number of message attributes
  *   the rest  the message attributes, sorted by name
  *
@@ -26,6 +29,9 @@
 
 #include "base/bytes.h"
 
+/* The account in all ARNs and queue URLs. Holdfast has no accounts. */
+#define AWS_ACCOUNT "000000000000"
+
 #define SQS_BLOCK_TEXT   1
 #define SQS_BLOCK_BINARY 2
 
@@ -34,6 +40,9 @@ struct sqs_block {
     struct slice sender;
     struct slice dedup;
     struct slice trace;
+    struct slice region; /* Empty unless the message was published through SNS. */
+    struct slice
+        subject; /* The Subject of SNS. It is stored only together with a region. */
     uint8_t count;
     struct slice attributes;
 };

@@ -35,6 +35,9 @@
 #define METADATA_THROUGHPUT_LIMIT "FifoThroughputLimit"
 /* The value of FifoThroughputLimit that requires the setting dedup-scope=key. */
 #define METADATA_PER_GROUP        "perMessageGroupId"
+/* A topic that SNS has created has this attribute. A request cannot reach such a topic by its plain
+ * name, because SQS must report that no queue has that name. */
+#define METADATA_CREATED_BY       "createdBy"
 
 enum metadata_kind {
     METADATA_ATTRIBUTE,

@@ -127,6 +127,9 @@ api_request_copy(const struct api_request *from)
             : point_to_lists(mem_copy(from, sizeof(struct api_with_lists)));
     api_request->changes = (struct bytes){0};
     bytes_put(&api_request->changes, from->changes.data, from->changes.size);
+    api_request->subscription = (struct bytes){0};
+    bytes_put(&api_request->subscription, from->subscription.data,
+              from->subscription.size);
     if (from->viewer != NULL)
         api_request->viewer = mem_copy(from->viewer, sizeof *from->viewer);
     if (from->send != NULL)
@@ -161,6 +164,7 @@ api_request_fini(struct api_request *api_request)
         blob_put(api_request->send[i].publish.body);
     mem_free(api_request->send);
     bytes_fini(&api_request->changes);
+    bytes_fini(&api_request->subscription);
     mem_free_secret(api_request->viewer);
     api_request_clear_reply(api_request);
 }

@@ -22,6 +22,7 @@
 #define API_NAME_BYTES  LIMIT_QUEUE_NAME_BYTES
 #define API_DEDUP_BYTES 128
 #define API_LIST_COUNT  1000
+#define API_TOPIC_PAGE  100 /* The page size of TOPIC_LIST and SUBSCRIPTION_LIST. */
 #define API_TASKS       10
 
 enum api_operation {
@@ -45,6 +46,20 @@ enum api_operation {
     API_MOVE_START,
     API_MOVE_LIST,
     API_MOVE_CANCEL,
+    /* Operations on topics. They use the same fields as the operations on queues, and `queue`
+     * holds the stored name of the topic (base/topic_name.h). */
+    API_TOPIC_CREATE,
+    API_TOPIC_SET,
+    API_TOPIC_GET,
+    API_TOPIC_DELETE,
+    API_TOPIC_LIST,
+    /* Operations on the subscriptions of the topic that `queue` names. Their argument is
+     * api_request.subscription. */
+    API_SUBSCRIPTION_CREATE,
+    API_SUBSCRIPTION_SET,
+    API_SUBSCRIPTION_GET,
+    API_SUBSCRIPTION_DELETE,
+    API_SUBSCRIPTION_LIST, /* Lists the subscriptions of all topics if `queue` is empty. */
 };
 
 enum api_flag {
@@ -132,7 +147,8 @@ struct api_queue {
     uint64_t waiting;    /* The messages that are ready for delivery. */
     uint64_t delayed;
     uint64_t in_flight;
-    uint64_t dead; /* The dead letters stored in this queue itself. */
+    uint64_t dead;          /* The dead letters stored in this queue itself. */
+    uint32_t subscriptions; /* For a topic, the number of its subscriptions. */
 };
 
 struct api_result {
@@ -204,8 +220,13 @@ struct api_request {
     char *after;
     uint32_t count; /* The maximum number of results for LIST, SOURCES and MOVE_LIST. */
     /* Restricts LIST and SOURCES to the queues on which this key has a permission.
-     * Owned. NULL lists all queues. */
+     * Owned. NULL lists all queues. TOPIC_LIST and the operations on subscriptions also use this
+     * key's permissions. */
     struct access_key *viewer;
+    /* For the operations on subscriptions, one encoded struct api_subscription
+     * (rpc/api_subscription.h). Owned. SET, GET and DELETE find the subscription by its id. LIST
+     * continues after the subscription with its topic and queue. */
+    struct bytes subscription;
     /* For MOVE_START and MOVE_CANCEL: */
     uint32_t rate;
     struct uuid task;
@@ -228,7 +249,11 @@ struct api_request {
      * entry that differs. */
     enum setting_id differing_setting;
     /* For LIST and SOURCES, the names, each preceded by its u8 size. has_more is true
-     * if further names match. */
+     * if further names match.
+     *
+     * TOPIC_LIST returns plain names with u32 sizes. SUBSCRIPTION_CREATE, SUBSCRIPTION_GET and
+     * SUBSCRIPTION_LIST return encoded descriptions of subscriptions. After FAILURE_TOPIC_FILTER,
+     * the buffer holds the reason as text. */
     struct bytes names;
     bool has_more;
     /* An owned array of task_count tasks. MOVE_LIST returns the newest first.

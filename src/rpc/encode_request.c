@@ -263,6 +263,8 @@ code_about_queues(struct codec *c, struct api_request *api_request)
     CODE(c, api_request->count);
     if (CODE_ARRAY(c, api_request->viewer, 1))
         code_viewer(c, api_request->viewer);
+    if (api_request->operation >= API_SUBSCRIPTION_CREATE)
+        code_buffer(c, &api_request->subscription);
     CODE(c, api_request->rate);
     CODE_ID(c, api_request->task);
 }
@@ -345,7 +347,7 @@ static struct rpc_msg *
 code_new_api(struct codec *c, struct api_request *api_request)
 {
     uint64_t verb = code_number(c, api_request == NULL ? 0 : api_request->operation,
-                                API_MOVE_CANCEL);
+                                API_SUBSCRIPTION_LIST);
     uint64_t entries =
         code_number(c, api_request == NULL ? 0 : api_request->entries, API_ENTRIES);
     if (api_request == NULL)

@@ -242,6 +242,7 @@ code_queue(struct codec *c, struct api_queue *q)
     CODE(c, q->delayed);
     CODE(c, q->in_flight);
     CODE(c, q->dead);
+    CODE(c, q->subscriptions);
 }
 
 /* Encodes or decodes only the task fields that API replies show. */

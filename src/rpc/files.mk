@@ -4,6 +4,7 @@ src_rpc_librpc_a_SOURCES = \
 	src/rpc/access.c src/rpc/access.h \
 	src/rpc/admin_request.h \
 	src/rpc/api_request.c src/rpc/api_request.h \
+	src/rpc/api_subscription.c src/rpc/api_subscription.h \
 	src/rpc/auth_failure.h \
 	src/rpc/codec.c src/rpc/codec.h \
 	src/rpc/encode_request.c \

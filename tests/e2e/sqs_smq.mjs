@@ -15,11 +15,11 @@ export function httpRequest(method, path, headers = {}, body = "") {
 }
 
 /** Returns an SQS request with Signature Version 4. `parameters` is an object or the raw body. Without an action, the
- * body is sent as a form. `headers` override the other headers after signing. */
-export function sqsRequest({ id, secret }, action, parameters, { at = new Date(), headers = {} } = {}) {
+ * body is sent as a form. `headers` override the other headers after signing. `service` is the AWS service to sign for. */
+export function sqsRequest({ id, secret }, action, parameters, { at = new Date(), headers = {}, service = "sqs" } = {}) {
   const body = parameters.constructor === Object ? JSON.stringify(parameters) : parameters;
   const date = at.toISOString().replace(/[-:]|\.\d+/g, "");
-  const scope = `${date.slice(0, 8)}/local/sqs/aws4_request`;
+  const scope = `${date.slice(0, 8)}/local/${service}/aws4_request`;
   const type = action ? "application/x-amz-json-1.0" : "application/x-www-form-urlencoded";
   const signed = { "content-type": type, host: "localhost", "x-amz-date": date, ...(action && { "x-amz-target": `AmazonSQS.${action}` }) };
   const names = Object.keys(signed).join(";");

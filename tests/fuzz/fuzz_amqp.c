@@ -33,7 +33,7 @@ static void
 check_content(const struct message *m)
 {
     struct content c;
-    content_init(&c, m->body, &m->fields, ATTRIBUTES_NONE);
+    content_init(&c, &(struct uuid){{0}}, m->body, &m->fields, ATTRIBUTES_NONE);
     require(c.type == BODY_TEXT ? utf8_is_valid(c.body) : base64_is_valid(c.body));
     require(utf8_is_valid(c.key));
     for (size_t i = 0; i < c.attribute_count; i++) {

@@ -17,18 +17,12 @@
 #include "protocol/http/header.h"
 #include "protocol/http/request.h"
 #include "protocol/http/xml.h"
-#include "protocol/sqs/canonical.h"
 #include "protocol/sqs/internal.h"
-#include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/aws_signing.h"
 #include "tests/unit/protocol/sqs/core.h"
 
 #include <stdio.h>
 #include <string.h>
-
-#define NOW_MS    UINT64_C(1797510300000)
-#define TIMESTAMP "20261217T122500Z"
-#define SCOPE     "20261217/r/sqs/aws4_request"
-#define SIGNED    "host;x-amz-date"
 
 enum mode {
     MODE_JSON,
@@ -39,57 +33,6 @@ enum mode {
 
 static struct sqs_thread_context *context;
 static struct access_keys *keys;
-
-static void
-make_keys(void)
-{
-    const char *error;
-    keys = access_keys_new(1);
-    struct access_key *k = &keys->keys[0];
-    k->id_size = k->secret_size[0] = 1;
-    k->id[0] = k->secret[0][0] = 'k';
-    require(
-        access_rules_parse(slice_from_text("*:publish,consume,inspect,manage,admin"), k,
-                           &error) == ST_OK);
-}
-
-static void
-add_header(struct http_request *r, const char *name, const char *value)
-{
-    r->headers[r->header_count++] =
-        (struct http_header){slice_from_text(name), slice_from_text(value)};
-}
-
-/* Signs the request with the access key "k". auth is the buffer for the header
- * value. */
-static void
-sign(struct http_request *r, const char *names, char *auth, size_t auth_size)
-{
-    struct hasher *h = &context->hasher;
-    struct bytes text = {0}, hex = {0};
-    uint8_t digest[SHA256_BYTES];
-    struct slice key = slice_of(digest, sizeof(digest));
-    require(canonical_put(r, slice_from_text(names), &text).fault == FAULT_NONE);
-    hash_sha256(h, r->body, digest);
-    hash_put_hex(&text, key);
-    hash_sha256(h, slice_of(text.data, text.size), digest);
-    bytes_clear(&text);
-    bytes_put_text(&text, "AWS4-HMAC-SHA256\n" TIMESTAMP "\n" SCOPE "\n");
-    hash_put_hex(&text, key);
-    hash_hmac(h, slice_from_text("AWS4k"), slice_from_text("20261217"), digest);
-    hash_hmac(h, key, slice_from_text("r"), digest);
-    hash_hmac(h, key, slice_from_text("sqs"), digest);
-    hash_hmac(h, key, slice_from_text("aws4_request"), digest);
-    hash_hmac(h, key, slice_of(text.data, text.size), digest);
-    hash_put_hex(&hex, key);
-    snprintf(auth, auth_size,
-             "AWS4-HMAC-SHA256 Credential=k/" SCOPE
-             ", SignedHeaders=%s, Signature=%.*s",
-             names, (int)hex.size, (const char *)hex.data);
-    add_header(r, "authorization", auth);
-    bytes_fini(&text);
-    bytes_fini(&hex);
-}
 
 static void
 check_api_request(const struct api_request *api_request)
@@ -174,7 +117,8 @@ call_action(struct core *core, const char *action, struct slice body)
         snprintf(target, sizeof(target), "AmazonSQS.%s", action);
         add_header(&r, "x-amz-target", target);
     }
-    sign(&r, action == NULL ? SIGNED : SIGNED ";x-amz-target", auth, sizeof(auth));
+    sign(&r, &context->hasher, "sqs", action == NULL ? SIGNED : SIGNED ";x-amz-target",
+         auth, sizeof(auth));
     return exchange(core, &r);
 }
 
@@ -229,7 +173,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size == 0)
         return 0;
     if (context == NULL) {
-        make_keys();
+        keys = make_keys();
         context = http_handler_sqs.state_new();
         require(context != NULL);
     }

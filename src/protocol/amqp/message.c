@@ -344,7 +344,7 @@ put_converted(struct bytes *out, const struct delivery *d)
     };
     const struct labels labels = envelope_of(d->body, f).labels;
     struct content content;
-    content_init(&content, d->body, f, ATTRIBUTES_NONE);
+    content_init(&content, &d->id, d->body, f, ATTRIBUTES_NONE);
     content_add_labels(&content, &labels);
     amqp_put_header(out, &header, d->deliveries);
     if (f->envelope_size > 0)
@@ -360,7 +360,7 @@ bool
 amqp_message_convert(struct delivery *d)
 {
     struct bytes out = {0};
-    if (d->fields.type == BODY_AMQP)
+    if (d->fields.type == BODY_AMQP && d->fields.form != FORM_SNS)
         put_annotated(&out, d);
     else
         put_converted(&out, d);

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "encoding/amqp_sections.h"
 #include "encoding/sqs_block.h"
+#include "protocol/content/notification.h"
 
 #include <inttypes.h>
 #include <math.h>
@@ -232,11 +233,11 @@ sort_by_name(struct content *c)
     c->attribute_count = count;
 }
 
-void
-content_init(struct content *c,
-             const struct blob *message,
-             const struct message_fields *fields,
-             enum attributes_kind own)
+static void
+read_published(struct content *c,
+               const struct blob *message,
+               const struct message_fields *fields,
+               enum attributes_kind own)
 {
     *c = (struct content){
         .body = slice_of(message->data, fields->body_size),
@@ -257,6 +258,40 @@ content_init(struct content *c,
 }
 
 static void
+read_notification(struct content *c,
+                  const struct uuid *id,
+                  const struct blob *message,
+                  const struct message_fields *fields)
+{
+    struct envelope envelope = envelope_of(message, fields);
+    struct content published;
+    struct bytes json = {0};
+    read_published(&published, message, fields, ATTRIBUTES_SQS);
+    if (published.own.size == 0)
+        content_add_labels(&published, &envelope.labels);
+    notification_put(&json, id, &published, &envelope);
+    *c = (struct content){
+        .type = BODY_TEXT, .key = published.key, .is_notification = true};
+    json_escape(&c->body_buffer, slice_of(json.data, json.size));
+    c->body = slice_of(c->body_buffer.data, c->body_buffer.size);
+    bytes_fini(&json);
+    content_fini(&published);
+}
+
+void
+content_init(struct content *c,
+             const struct uuid *id,
+             const struct blob *message,
+             const struct message_fields *fields,
+             enum attributes_kind own)
+{
+    if (fields->form == FORM_SNS)
+        read_notification(c, id, message, fields);
+    else
+        read_published(c, message, fields, own);
+}
+
+static void
 add_label(struct content *c, struct slice name, struct slice label)
 {
     if (label.size == 0 || !has_capacity(c))
@@ -271,6 +306,8 @@ add_label(struct content *c, struct slice name, struct slice label)
 void
 content_add_labels(struct content *c, const struct labels *labels)
 {
+    if (c->is_notification)
+        return;
     add_label(c, slice_from_text("kind"), labels->kind);
     add_label(c, slice_from_text("topic"), labels->subject);
 }

@@ -29,6 +29,9 @@ struct attribute {
 struct content {
     struct slice body;
     uint8_t type; /* BODY_TEXT or BODY_BINARY */
+    /* True if the body is an SNS notification (protocol/content/notification.h). The
+     * attributes are then inside the body, and the message has none of its own. */
+    bool is_notification;
     struct slice key;
     /* The attributes as they are stored, if their encoding is the one that was passed
      * to content_init() as `own`. They then need no conversion. */
@@ -40,11 +43,12 @@ struct content {
     struct bytes text_buffer;
 };
 
-/* Initializes c from a message's blob and fields, as stored in struct message. The
+/* Initializes c from a message's id, blob and fields, as stored in struct message. The
  * parameter `own` is the attribute encoding that the caller can use without conversion.
  * The function never fails: a body that cannot be parsed is passed on as bytes. It
  * allocates memory only if a conversion is needed. */
 void content_init(struct content *c,
+                  const struct uuid *id,
                   const struct blob *message,
                   const struct message_fields *fields,
                   enum attributes_kind own);

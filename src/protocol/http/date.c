@@ -1,51 +1,18 @@
-/* Converts between dates and Unix time. Days are counted in eras of 400 years that
- * begin on 1 March, so that a leap day is the last day of its year. */
+/* Converts between the date formats of HTTP and Unix time. */
 #include "protocol/http/date.h"
 
 #include "base/calendar.h"
 
 #include <string.h>
 
-#define DAY_SECS     86400
-#define ERA_DAYS     146097
-#define DAYS_TO_1970 719468 /* The days from 1 March of the year 0 to 1 January 1970. */
-#define MIN_YEAR     1970
+#define DAY_SECS 86400
+#define MIN_YEAR 1970
 
 static const char weekdays[] = "SunMonTueWedThuFriSat";
 static const char months[] = "JanFebMarAprMayJunJulAugSepOctNovDec";
 
-struct date {
-    unsigned year;
-    unsigned month; /* 1 to 12 */
-    unsigned day;
-    unsigned hour;
-    unsigned minute;
-    unsigned second;
-};
-
-static struct date
-date_of(uint64_t secs)
-{
-    uint64_t days = secs / DAY_SECS + DAYS_TO_1970;
-    uint64_t of_era = days % ERA_DAYS;
-    uint64_t year_of_era =
-        (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
-    uint64_t of_year =
-        of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    uint64_t month = (5 * of_year + 2) / 153; /* Month 0 is March. */
-    bool is_next_year = month >= 10;
-    return (struct date){
-        .year = (unsigned)(days / ERA_DAYS * 400 + year_of_era + is_next_year),
-        .month = (unsigned)(is_next_year ? month - 9 : month + 3),
-        .day = (unsigned)(of_year - (153 * month + 2) / 5 + 1),
-        .hour = (unsigned)(secs / 3600 % 24),
-        .minute = (unsigned)(secs / 60 % 60),
-        .second = (unsigned)(secs % 60),
-    };
-}
-
 static uint64_t
-secs_of(const struct date *d)
+secs_of(const struct calendar_time *d)
 {
     uint64_t days = calendar_day(d->year, d->month, d->day);
     return days * DAY_SECS + d->hour * 3600 + d->minute * 60 + d->second;
@@ -55,7 +22,7 @@ void
 http_date_format(uint64_t unix_ms, struct bytes *out)
 {
     uint64_t secs = unix_ms / 1000;
-    struct date d = date_of(secs);
+    struct calendar_time d = calendar_time_of(secs);
     uint64_t weekday = (secs / DAY_SECS + 4) % 7; /* 1970 began on a Thursday. */
     bytes_printf(out, "%.3s, %02u %.3s %04u %02u:%02u:%02u GMT", &weekdays[weekday * 3],
                  d.day, &months[(d.month - 1) * 3], d.year, d.hour, d.minute, d.second);
@@ -100,10 +67,10 @@ month_at(struct slice text, size_t at)
     return 0;
 }
 
-/* Validates a date and converts it to Unix time. A round trip through date_of() detects
+/* Validates a date and converts it to Unix time. A round trip through calendar_time_of() detects
  * days that the month does not have. */
 static enum status
-check(struct date d, uint64_t *ret_unix_ms)
+check(struct calendar_time d, uint64_t *ret_unix_ms)
 {
     if (d.year < MIN_YEAR || d.month < 1 || d.month > 12 || d.day < 1 || d.hour > 23 ||
         d.minute > 59 || d.second > 60)
@@ -111,7 +78,7 @@ check(struct date d, uint64_t *ret_unix_ms)
     if (d.second == 60) /* Treat a leap second as the preceding second. */
         d.second = 59;
     uint64_t secs = secs_of(&d);
-    if (date_of(secs).day != d.day)
+    if (calendar_time_of(secs).day != d.day)
         return ST_INVALID;
     *ret_unix_ms = secs * 1000;
     return ST_OK;
@@ -122,7 +89,7 @@ http_date_parse(struct slice text, uint64_t *ret_unix_ms)
 {
     if (!has_form(text, "AAA, 00 AAA 0000 00:00:00 GMT"))
         return ST_INVALID;
-    struct date d = {
+    struct calendar_time d = {
         .year = number_at(text, 12, 4),
         .month = month_at(text, 8),
         .day = number_at(text, 5, 2),
@@ -138,7 +105,7 @@ http_timestamp_parse(struct slice text, uint64_t *ret_unix_ms)
 {
     if (!has_form(text, "00000000T000000Z"))
         return ST_INVALID;
-    struct date d = {
+    struct calendar_time d = {
         .year = number_at(text, 0, 4),
         .month = number_at(text, 4, 2),
         .day = number_at(text, 6, 2),

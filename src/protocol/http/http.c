@@ -147,6 +147,9 @@ close_state(struct stream *s)
     put_rpcs(s->thread_context);
 }
 
+/* The estimated size of one topic or subscription in a reply that lists them. */
+#define SUBSCRIPTION_ROW_BYTES 1024
+
 /* Returns the estimated size in bytes of the reply to `rpc` if that reply is large
  * enough to need a reservation in the output budget. Returns 0 otherwise.
  *
@@ -163,6 +166,9 @@ large_reply_bytes(const struct rpc_msg *rpc)
     if (api_request->operation == API_QUEUE_LIST ||
         api_request->operation == API_QUEUE_SOURCES)
         return sizeof(*api_request) + (size_t)api_request->count * (1 + API_NAME_BYTES);
+    if (api_request->operation == API_TOPIC_LIST ||
+        api_request->operation == API_SUBSCRIPTION_LIST)
+        return (size_t)API_TOPIC_PAGE * SUBSCRIPTION_ROW_BYTES;
     return api_request->operation == API_PEEK ? LIMIT_RECEIVE_BYTES : 0;
 }
 

@@ -270,7 +270,8 @@ put_body(struct smq_response_state *a, const struct api_message *m)
     struct bytes *out = &a->x->response.body;
     struct bytes *text = &a->thread_context->text;
     struct content content;
-    content_init(&content, m->body, &m->fields, m->fields.attributes_kind);
+    content_init(&content, &m->handle.id, m->body, &m->fields,
+                 m->fields.attributes_kind);
     struct slice json = content.body;
     uint8_t md5[MD5_BYTES];
     bytes_clear(text);

@@ -6,8 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define QUOTED_BYTES  300
-#define MESSAGE_BYTES 1024
+#define QUOTED_BYTES     300
+#define MESSAGE_BYTES    1024
+#define PARAMETER_PREFIX "Invalid parameter: "
 #define SERVICE_TEXT                                                                   \
     "The AWS service '%.*s' is not supported. This endpoint serves SQS, SNS and the "  \
     "STS action GetCallerIdentity."
@@ -19,6 +20,23 @@ static const struct {
     [SNS_INVALID_ACTION] = {"InvalidAction", 400},
     [SNS_UNSUPPORTED] = {"UnsupportedOperation", 400},
     [SNS_MALFORMED] = {"MalformedQueryString", 400},
+    [SNS_VALIDATION] = {"ValidationError", 400},
+    [SNS_PARAMETER] = {"InvalidParameter", 400},
+    [SNS_ATTRIBUTE_VALUE] = {"ParameterValueInvalid", 400},
+    [SNS_DENIED] = {"AuthorizationError", 403},
+    [SNS_NOT_FOUND] = {"NotFound", 404},
+    [SNS_NO_RESOURCE] = {"ResourceNotFound", 404},
+    [SNS_EMPTY_BATCH] = {"EmptyBatchRequest", 400},
+    [SNS_BATCH_COUNT] = {"TooManyEntriesInBatchRequest", 400},
+    [SNS_BATCH_IDS] = {"BatchEntryIdsNotDistinct", 400},
+    [SNS_BATCH_ID] = {"InvalidBatchEntryId", 400},
+    [SNS_BATCH_SIZE] = {"BatchRequestTooLong", 400},
+    [SNS_TOPIC_LIMIT] = {"TopicLimitExceeded", 403},
+    [SNS_SUBSCRIPTION_LIMIT] = {"SubscriptionLimitExceeded", 403},
+    [SNS_TAG_LIMIT] = {"TagLimitExceeded", 400},
+    /* Every AWS SDK retries after this code. */
+    [SNS_RATE_LIMIT] = {"Throttling", 400},
+    [SNS_FULL] = {"Throttled", 429},
     [SNS_UNAVAILABLE] = {"ServiceUnavailable", 503},
 };
 
@@ -66,11 +84,78 @@ sns_fail(struct sns_exchange *e, enum sns_fault fault, const char *format, ...)
     /* The extra bytes let put_error() cut a long text between two UTF-8 characters. */
     char text[MESSAGE_BYTES + 8];
     va_list arguments;
+    size_t begin = fault == SNS_PARAMETER ? strlen(PARAMETER_PREFIX) : 0;
+    memcpy(text, PARAMETER_PREFIX, begin);
     va_start(arguments, format);
-    (void)vsnprintf(text, sizeof text, format, arguments);
+    (void)vsnprintf(text + begin, sizeof text - begin, format, arguments);
     va_end(arguments);
     put_error(e, faults[fault].status, faults[fault].code, text);
     return false;
+}
+
+struct sns_error {
+    enum sns_fault fault;
+    const char *text;
+};
+
+static struct sns_error
+error_of_code(uint16_t code)
+{
+    switch (code) {
+    case FAILURE_NO_QUEUE:
+    case FAILURE_NO_TOPIC:
+        return (struct sns_error){SNS_NOT_FOUND, "Topic does not exist"};
+    case FAILURE_NO_SUBSCRIPTION:
+        return (struct sns_error){SNS_NOT_FOUND, "Subscription does not exist"};
+    case FAILURE_DENIED:
+        return (struct sns_error){SNS_DENIED,
+                                  "The access key does not have the permission "
+                                  "for this action on this topic or queue."};
+    case FAILURE_TAGS:
+        return (struct sns_error){SNS_TAG_LIMIT, failure_text(code)};
+    case FAILURE_QUOTA_PUBLISH_RATE:
+    case FAILURE_QUOTA_PUBLISH_BYTES_RATE:
+        return (struct sns_error){SNS_RATE_LIMIT, failure_text(code)};
+    default:
+        break;
+    }
+    switch (code < FAILURE_FIRST ? FAILURE_KIND_SERVER : failure_kind(code)) {
+    case FAILURE_KIND_FULL:
+        return (struct sns_error){SNS_FULL, failure_text(code)};
+    case FAILURE_KIND_LOGIN:
+        return (struct sns_error){SNS_DENIED, failure_text(code)};
+    case FAILURE_KIND_REQUEST:
+    case FAILURE_KIND_ABSENT:
+    case FAILURE_KIND_CONFLICT:
+        return (struct sns_error){SNS_PARAMETER, failure_text(code)};
+    case FAILURE_KIND_DONE:
+    case FAILURE_KIND_SERVER:
+        break;
+    }
+    return (struct sns_error){SNS_UNAVAILABLE, fault_info(FAULT_UNAVAILABLE)->text};
+}
+
+bool
+sns_fail_code(struct sns_exchange *e, uint16_t code)
+{
+    struct sns_error error = error_of_code(code);
+    return sns_fail(e, error.fault, "%s", error.text);
+}
+
+bool
+sns_fail_missing(struct sns_exchange *e, const char *member)
+{
+    return sns_fail(e, SNS_VALIDATION, "The required parameter '%s' is missing.",
+                    member);
+}
+
+void
+sns_put_entry_error(struct sns_exchange *e, uint16_t code)
+{
+    struct sns_error error = error_of_code(code);
+    output_string(&e->out, "Code", faults[error.fault].code);
+    output_string(&e->out, "Message", error.text);
+    output_bool(&e->out, "SenderFault", faults[error.fault].status < 500);
 }
 
 void
@@ -128,4 +213,13 @@ sns_end_response(struct sns_exchange *e, const char *action, bool has_result)
     bytes_put_text(e->out.out, "<ResponseMetadata>");
     output_text(&e->out, "RequestId", slice_of(id, sizeof id));
     bytes_printf(e->out.out, "</ResponseMetadata></%sResponse>", action);
+}
+
+void
+sns_put_entry(struct sns_exchange *e, const char *key, struct slice value)
+{
+    output_item_begin(&e->out, "entry");
+    output_string(&e->out, "key", key);
+    output_text(&e->out, "value", value);
+    output_item_end(&e->out, "entry");
 }

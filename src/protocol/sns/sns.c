@@ -1,23 +1,63 @@
 /* Implements the HTTP handler for requests that are signed for an AWS service other than
- * SQS. It serves the STS action GetCallerIdentity, and tells the clients of all other
- * services that their service is not supported. */
+ * SQS. It dispatches the SNS actions, serves the STS action GetCallerIdentity, and tells the
+ * clients of all other services that their service is not supported.
+ *
+ * The HTTP request no longer exists when the core thread replies. http_exchange.saved_state
+ * therefore holds the index of the action, the size of the region, the region, and then the
+ * data that the action has saved. */
 #include "base/mem.h"
 #include "protocol/sns/internal.h"
 #include "protocol/sqs/internal.h"
+
+#include <assert.h>
 
 /* A larger buffer is freed after the exchange. */
 #define RETAINED_BYTES (256u << 10)
 
 static bool
-is_text(struct slice s, const char *text)
+sns_nothing_respond(struct sns_exchange *e, const struct api_request *request)
 {
-    return slice_equal(s, slice_from_text(text));
+    return request->code == 0 || sns_fail_code(e, request->code);
 }
+
+/* The lookup is linear, so frequent actions come first. */
+static const struct {
+    const char *name;
+    sns_request_fn *request;
+    sns_respond_fn *respond;
+    bool has_result; /* True if the response has a ...Result element. */
+} actions[] = {
+    {"Publish", sns_publish_request, sns_publish_respond, true},
+    {"PublishBatch", sns_publish_batch_request, sns_publish_batch_respond, true},
+    {"CreateTopic", sns_create_topic_request, sns_create_topic_respond, true},
+    {"DeleteTopic", sns_delete_topic_request, sns_delete_topic_respond, false},
+    {"ListTopics", sns_list_topics_request, sns_list_topics_respond, true},
+    {"GetTopicAttributes", sns_get_topic_request, sns_get_topic_respond, true},
+    {"SetTopicAttributes", sns_set_topic_request, sns_nothing_respond, false},
+    {"Subscribe", sns_subscribe_request, sns_subscribe_respond, true},
+    {"Unsubscribe", sns_unsubscribe_request, sns_unsubscribe_respond, false},
+    {"ListSubscriptions", sns_list_subscriptions_request,
+     sns_list_subscriptions_respond, true},
+    {"ListSubscriptionsByTopic", sns_list_by_topic_request,
+     sns_list_subscriptions_respond, true},
+    {"GetSubscriptionAttributes", sns_get_subscription_request,
+     sns_get_subscription_respond, true},
+    {"SetSubscriptionAttributes", sns_set_subscription_request,
+     sns_set_subscription_respond, false},
+    {"TagResource", sns_tag_request, sns_tag_respond, true},
+    {"UntagResource", sns_untag_request, sns_tag_respond, true},
+    {"ListTagsForResource", sns_list_tags_request, sns_list_tags_respond, true},
+    {"AddPermission", sns_add_permission_request, sns_permission_respond, false},
+    {"RemovePermission", sns_remove_permission_request, sns_permission_respond, false},
+};
+
+#define ACTION_COUNT (sizeof actions / sizeof actions[0])
 
 static struct sns_exchange
 exchange_of(struct http_exchange *x)
 {
-    bool is_sts = x->request != NULL && is_text(signature_service(x->request), "sts");
+    bool is_sts =
+        x->request != NULL && sns_is_text(signature_service(x->request), "sts");
     return (struct sns_exchange){
         .x = x,
         .thread_context = x->state,
@@ -30,7 +70,7 @@ static bool
 is_for(const struct http_request *r)
 {
     struct slice service = signature_service(r);
-    return service.size > 0 && !is_text(service, "sqs");
+    return service.size > 0 && !sns_is_text(service, "sqs");
 }
 
 /* Verifies the signature and parses the parameters. Returns false after writing an
@@ -47,6 +87,11 @@ read_request(struct sns_exchange *e, const char *service)
     }
     e->x->credential = e->signer.credential;
     e->params = &thread_context->params;
+    e->region = e->signer.region;
+    if (!sqs_is_word(e->region))
+        return sns_fail(
+            e, SNS_MALFORMED,
+            "The region may contain only letters, digits, hyphens and underscores.");
     const char *text = params_read(&thread_context->params, e->x->request);
     return text == NULL || sns_fail(e, SNS_MALFORMED, "%s", text);
 }
@@ -56,7 +101,7 @@ serve_sts(struct sns_exchange *e)
 {
     struct slice action = params_get(e->params, "Action");
     struct slice id = slice_of(e->signer.key->id, e->signer.key->id_size);
-    if (!is_text(action, "GetCallerIdentity")) {
+    if (!sns_is_text(action, "GetCallerIdentity")) {
         sns_fail(e, SNS_INVALID_ACTION,
                  "The STS action '%.*s' is not supported. Only GetCallerIdentity is "
                  "supported, so sign requests directly with an access key.",
@@ -65,11 +110,35 @@ serve_sts(struct sns_exchange *e)
     }
     sns_begin_response(e, "GetCallerIdentity", true);
     /* The id of an access key contains no character that XML must escape. */
-    bytes_printf(e->out.out, "<Arn>arn:aws:iam::" SQS_ACCOUNT ":user/%.*s</Arn>",
-                 QUOTED(id));
+    bytes_printf(e->out.out, "<Arn>" SNS_USER_ARN "%.*s</Arn>", QUOTED(id));
     output_text(&e->out, "UserId", id);
-    output_string(&e->out, "Account", SQS_ACCOUNT);
+    output_string(&e->out, "Account", AWS_ACCOUNT);
     sns_end_response(e, "GetCallerIdentity", true);
+}
+
+static struct api_request *
+request_action(struct sns_exchange *e)
+{
+    struct slice name = params_get(e->params, "Action");
+    struct bytes *saved = &e->x->saved_state;
+    uint8_t i = 0;
+    while (i < ACTION_COUNT && !sns_is_text(name, actions[i].name))
+        i++;
+    if (i == ACTION_COUNT) {
+        sns_fail(e, SNS_INVALID_ACTION,
+                 "The SNS action '%.*s' is unknown or not supported. Holdfast supports "
+                 "topics "
+                 "that deliver to SQS queues, and holdfast-sns(7) lists the actions.",
+                 QUOTED(name));
+        return NULL;
+    }
+    bytes_clear(saved);
+    bytes_put_u8(saved, i);
+    bytes_put_u8(saved, (uint8_t)e->region.size);
+    bytes_put_slice(saved, e->region);
+    struct api_request *request = actions[i].request(e);
+    api_request_set_actor(request, e->signer.key, VIA_SQS);
+    return request;
 }
 
 static void
@@ -77,6 +146,15 @@ trim_buffer(struct bytes *b)
 {
     if (b->capacity > RETAINED_BYTES)
         bytes_fini(b);
+}
+
+static void
+trim_buffers(struct sns_thread_context *thread_context)
+{
+    trim_buffer(&thread_context->params.buffer);
+    trim_buffer(&thread_context->scratch);
+    trim_buffer(&thread_context->block);
+    trim_buffer(&thread_context->text);
 }
 
 /* The signature of a request for an unsupported service is not verified, because some
@@ -90,12 +168,32 @@ build_request(struct http_exchange *x)
         sns_fail(&e, SNS_UNAVAILABLE, "%s", fault_info(FAULT_UNAVAILABLE)->text);
         return NULL;
     }
-    if (!is_text(service, "sts"))
+    struct api_request *request = NULL;
+    bool is_sns = sns_is_text(service, "sns");
+    if (!is_sns && !sns_is_text(service, "sts"))
         sns_fail_service(&e, service);
-    else if (read_request(&e, "sts"))
+    else if (is_sns && read_request(&e, "sns"))
+        request = request_action(&e);
+    else if (!is_sns && read_request(&e, "sts"))
         serve_sts(&e);
-    trim_buffer(&e.thread_context->params.buffer);
-    return NULL;
+    trim_buffers(e.thread_context);
+    return request;
+}
+
+static void
+build_response(struct http_exchange *x, struct api_request *request)
+{
+    struct sns_exchange e = exchange_of(x);
+    struct reader r = reader_of(sns_contents(&x->saved_state));
+    uint8_t i = read_u8(&r);
+    e.region = read_slice(&r, read_u8(&r));
+    e.saved = read_slice(&r, reader_left(&r));
+    e.topic = name_plain(slice_of(request->queue, request->queue_size));
+    assert(!r.bad && i < ACTION_COUNT);
+    sns_begin_response(&e, actions[i].name, actions[i].has_result);
+    if (actions[i].respond(&e, request))
+        sns_end_response(&e, actions[i].name, actions[i].has_result);
+    trim_buffers(e.thread_context);
 }
 
 /* Writes the error for a request that the HTTP server rejected. This also covers a request
@@ -121,6 +219,9 @@ thread_context_free(void *context)
     signature_checker_fini(&thread_context->signatures);
     hasher_fini(&thread_context->hasher);
     bytes_fini(&thread_context->params.buffer);
+    bytes_fini(&thread_context->scratch);
+    bytes_fini(&thread_context->block);
+    bytes_fini(&thread_context->text);
     mem_free(thread_context);
 }
 
@@ -141,5 +242,6 @@ const struct http_handler http_handler_sns = {
     .state_free = thread_context_free,
     .is_for = is_for,
     .build_request = build_request,
+    .build_response = build_response,
     .refuse = refuse_early,
 };

@@ -210,6 +210,12 @@ static const char *const problem_texts[] = {
         "Names that start with 'AWS.' or 'Amazon.' are reserved.",
 };
 
+const char *
+attribute_problem_text(enum attribute_problem problem)
+{
+    return problem_texts[problem];
+}
+
 struct sqs_error
 attributes_check(struct sqs_attributes *set)
 {

@@ -26,6 +26,8 @@ enum attribute_problem {
 
 /* Checks one attribute against the rules that SQS and SNS share. */
 enum attribute_problem attribute_find_problem(const struct sqs_attribute *a);
+/* Returns a static sentence that explains a problem other than ATTRIBUTE_VALID. */
+const char *attribute_problem_text(enum attribute_problem problem);
 /* Sorts attributes by name. Returns an attribute whose name occurs twice, or NULL. */
 const struct sqs_attribute *attributes_sort(struct sqs_attribute *items, size_t count);
 /* Validates the count, names, types and values of the attributes, and sorts them by

@@ -13,6 +13,7 @@ src_protocol_sqs_libsqs_a_SOURCES = \
 	src/protocol/sqs/internal.h \
 	src/protocol/sqs/members.h \
 	src/protocol/sqs/move.c \
+	src/protocol/sqs/outgoing.c src/protocol/sqs/outgoing.h \
 	src/protocol/sqs/output.c src/protocol/sqs/output.h \
 	src/protocol/sqs/policy.c src/protocol/sqs/policy.h \
 	src/protocol/sqs/queue.c \

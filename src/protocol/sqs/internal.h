@@ -9,12 +9,13 @@
 #ifndef HF_PROTOCOL_SQS_INTERNAL_H
 #define HF_PROTOCOL_SQS_INTERNAL_H
 
+#include "encoding/sqs_block.h"
 #include "protocol/http/exchange.h"
 #include "protocol/sqs/input.h"
 #include "protocol/sqs/output.h"
 #include "protocol/sqs/signature.h"
 
-#define SQS_ACCOUNT       "000000000000"
+#define SQS_ACCOUNT       AWS_ACCOUNT
 #define SQS_ARN           "arn:aws:sqs:"
 #define SQS_ID_BYTES      80
 #define SQS_NAME_BYTES    80
@@ -109,6 +110,8 @@ struct sqs_request_result sqs_request_refuse(enum sqs_fault fault, const char *t
 struct sqs_request_result sqs_request_unless(struct sqs_error error,
                                              struct api_request *api_request);
 
+/* Returns true if the text is not empty and consists of letters, digits, hyphens and underscores. */
+bool sqs_is_word(struct slice text);
 /* Returns true if the text is 1 to 80 letters, digits, hyphens and underscores. */
 bool sqs_is_identifier(struct slice text);
 

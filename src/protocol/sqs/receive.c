@@ -223,6 +223,10 @@ put_topic_attributes(struct response_state *b, const struct api_message *m)
         const char *name = system_attribute_info(f->id)->sqs;
         if (name == NULL || (b->saved.wanted & (uint32_t)WANT_TOPIC_BASE << f->id) == 0)
             continue;
+        /* A copy with a delivery form of SNS has only the attributes that SQS defines, unless it
+         * is replayed. */
+        if (m->fields.form != FORM_NATIVE && f->id != SYSTEM_ATTRIBUTE_REPLAYED)
+            continue;
         if (f->id == SYSTEM_ATTRIBUTE_SEQUENCE)
             sqs_put_sequence(&b->out, "Attribute", f->number);
         else if (f->text.size > 0)
@@ -252,12 +256,16 @@ put_system(struct response_state *b,
     if ((wanted & WANT_FIRST) != 0)
         output_pair_number(o, "Attribute", "ApproximateFirstReceiveTimestamp",
                            m->first_ms);
+    /* SNS does not pass the ids of a FIFO topic's message on to a standard queue. */
+    if (m->fields.form != FORM_NATIVE && !b->is_fifo && stored->dedup.size > 0)
+        wanted &= ~(uint32_t)(WANT_GROUP | WANT_DEDUP);
     if ((wanted & WANT_GROUP) != 0)
         put_pair(b, "MessageGroupId",
                  slice_of(m->body->data + m->fields.body_size, m->fields.key_size));
     if ((wanted & WANT_DEDUP) != 0)
         put_pair(b, "MessageDeduplicationId", stored->dedup);
-    if ((wanted & WANT_SEQUENCE) != 0 && b->is_fifo && m->fields.envelope_size == 0)
+    if ((wanted & WANT_SEQUENCE) != 0 && b->is_fifo &&
+        (m->fields.envelope_size == 0 || m->fields.form != FORM_NATIVE))
         sqs_put_sequence(o, "Attribute", m->sequence);
     if ((wanted & WANT_TRACE) != 0)
         put_pair(b, "AWSTraceHeader", stored->trace);
@@ -330,6 +338,12 @@ stored_of(struct response_state *b,
     struct sqs_block stored;
     if (sqs_block_read(content->own, &stored) == ST_OK)
         return stored;
+    if (content->is_notification && m->fields.attributes_kind == ATTRIBUTES_SQS &&
+        sqs_block_read(slice_of(slice_end(content->key), m->fields.attributes_size),
+                       &stored) == ST_OK)
+        /* The stored MD5 and attributes belong to the message inside the notification. */
+        return (struct sqs_block){
+            .sender = stored.sender, .dedup = stored.dedup, .trace = stored.trace};
     struct envelope envelope = envelope_of(m->body, &m->fields);
     content_add_labels(content, &envelope.labels);
     bytes_clear(converted);
@@ -343,7 +357,7 @@ put_message(struct response_state *b, const struct api_message *m)
     char id[UUID_TEXT_SIZE];
     uint8_t handle[HANDLE_TEXT_BYTES];
     struct content content;
-    content_init(&content, m->body, &m->fields, ATTRIBUTES_SQS);
+    content_init(&content, &m->handle.id, m->body, &m->fields, ATTRIBUTES_SQS);
     struct sqs_block stored = stored_of(b, m, &content);
     struct body body = body_of(b, &content);
     bytes_reserve(b->out.out, body.wire.size + AROUND_BYTES);

@@ -1,11 +1,6 @@
-/* Implements SendMessage and SendMessageBatch.
- *
- * A body is stored in JSON-escaped form. The body of a JSON request is therefore copied
- * only once, from the request into the blob that the queue stores. The body of a query
- * protocol request is escaped first if necessary. */
-#include "base/text.h"
-#include "protocol/sqs/attributes.h"
+/* Implements SendMessage and SendMessageBatch. */
 #include "protocol/sqs/internal.h"
+#include "protocol/sqs/outgoing.h"
 #include "rpc/api_request.h"
 
 #include <string.h>
@@ -109,72 +104,6 @@ check_batch(const struct request_state *a)
         SQS_MESSAGE_BYTES, size);
 }
 
-/* Returns the body in JSON-escaped form. */
-static struct slice
-wire_of(struct sqs_thread_context *thread_context, const struct sqs_entry *e)
-{
-    if (e->wire.data != NULL)
-        return e->wire;
-    if (json_plain_size(e->body) == e->body.size)
-        return e->body;
-    bytes_clear(&thread_context->scratch);
-    json_escape(&thread_context->scratch, e->body);
-    return slice_of(thread_context->scratch.data, thread_context->scratch.size);
-}
-
-/* Builds the message's SQS block in thread_context->block, and saves its MD5 digests
- * for the response. */
-static void
-build_block(struct request_state *a,
-            const struct sqs_entry *e,
-            struct saved_entry *saved)
-{
-    struct sqs_thread_context *thread_context = a->thread_context;
-    struct bytes *hashed = &thread_context->scratch;
-    struct sqs_block stored = {
-        .body_md5 = saved->body_md5,
-        .sender = slice_of(a->signer.key->id, a->signer.key->id_size),
-        .dedup = e->dedup,
-        .trace = a->trace,
-        .count = e->attributes.count,
-    };
-    hash_md5(&thread_context->hasher, e->body, saved->body_md5);
-    bytes_clear(hashed);
-    if (e->system.count > 0) {
-        attributes_put(e->system.items, e->system.count, hashed);
-        hash_md5(&thread_context->hasher, slice_of(hashed->data, hashed->size),
-                 saved->system_md5);
-        saved->has_system = true;
-        stored.trace = e->system.items[0].text;
-        bytes_clear(hashed);
-    }
-    if (e->attributes.count > 0) {
-        attributes_put(e->attributes.items, e->attributes.count, hashed);
-        stored.attributes = slice_of(hashed->data, hashed->size);
-        hash_md5(&thread_context->hasher, stored.attributes, saved->attributes_md5);
-        saved->has_attributes = true;
-    }
-    bytes_clear(&thread_context->block);
-    sqs_block_put(&stored, &thread_context->block);
-}
-
-/* Sets the deduplication id. A FIFO message without its own id uses the SHA-256 of its
- * body, which the queue accepts only if ContentBasedDeduplication is enabled. */
-static void
-set_dedup(struct request_state *a, struct sqs_entry *e, struct api_send *send)
-{
-    uint8_t digest[SHA256_BYTES];
-    if (e->dedup.data == NULL && a->is_fifo) {
-        hash_sha256(&a->thread_context->hasher, e->body, digest);
-        hash_write_hex(slice_of(digest, sizeof(digest)), (uint8_t *)send->dedup);
-        e->dedup = slice_of(send->dedup, 2 * sizeof(digest));
-        send->is_body_dedup = true;
-    } else if (e->dedup.size > 0) {
-        memcpy(send->dedup, e->dedup.data, e->dedup.size);
-    }
-    send->dedup_size = (uint8_t)e->dedup.size;
-}
-
 /* Fills in *send from the batch entry `e`, which has passed validation. Returns false
  * if out of memory. */
 static bool
@@ -183,21 +112,34 @@ fill_send(struct request_state *a,
           struct saved_entry *saved,
           struct api_send *send)
 {
-    set_dedup(a, e, send);
-    build_block(a, e, saved);
-    const struct publish_parts parts = {
-        .body = wire_of(a->thread_context, e),
-        .key = e->group,
-        .attributes =
-            slice_of(a->thread_context->block.data, a->thread_context->block.size),
-        .labels = {attributes_label(e->attributes.items, e->attributes.count, "kind"),
-                   attributes_label(e->attributes.items, e->attributes.count, "topic")},
+    struct sqs_thread_context *thread_context = a->thread_context;
+    struct bytes *scratch = &thread_context->scratch;
+    const struct outgoing_tools tools = {&thread_context->hasher, scratch,
+                                         &thread_context->block};
+    const struct sqs_attributes *attributes = &e->attributes;
+    saved->has_attributes = attributes->count > 0;
+    saved->has_system = e->system.count > 0;
+    if (saved->has_system) {
+        bytes_clear(scratch);
+        attributes_put(e->system.items, e->system.count, scratch);
+        hash_md5(tools.hasher, slice_of(scratch->data, scratch->size),
+                 saved->system_md5);
+    }
+    const struct outgoing m = {
+        .body = e->body,
+        .wire = e->wire,
+        .group = e->group,
+        .is_fifo = a->is_fifo,
+        .attributes = attributes->items,
+        .block = {.sender = slice_of(a->signer.key->id, a->signer.key->id_size),
+                  .dedup = e->dedup,
+                  .trace = saved->has_system ? e->system.items[0].text : a->trace,
+                  .count = attributes->count},
+        .labels = {attributes_label(attributes->items, attributes->count, "kind"),
+                   attributes_label(attributes->items, attributes->count, "topic")},
     };
-    if (!publish_set_parts(&send->publish, &parts))
+    if (!outgoing_fill(&m, &tools, send, saved->body_md5, saved->attributes_md5))
         return false;
-    send->publish.fields.type = 1;
-    send->attributes_size = (uint32_t)parts.attributes.size;
-    send->attributes_kind = ATTRIBUTES_SQS;
     send->publish.counted_bytes = (uint32_t)counted_size(e);
     send->has_delay = e->delay.is_present && !a->is_fifo;
     send->publish.fields.delay_secs = send->has_delay ? (uint32_t)e->delay.value : 0;

@@ -110,7 +110,7 @@ sqs_request_unless(struct sqs_error error, struct api_request *api_request)
 }
 
 bool
-sqs_is_identifier(struct slice text)
+sqs_is_word(struct slice text)
 {
     for (size_t i = 0; i < text.size; i++) {
         uint8_t c = text.data[i];
@@ -118,7 +118,13 @@ sqs_is_identifier(struct slice text)
               (c >= '0' && c <= '9') || c == '_' || c == '-'))
             return false;
     }
-    return text.size > 0 && text.size <= SQS_NAME_BYTES;
+    return text.size > 0;
+}
+
+bool
+sqs_is_identifier(struct slice text)
+{
+    return text.size <= SQS_NAME_BYTES && sqs_is_word(text);
 }
 
 struct slice
@@ -131,7 +137,7 @@ sqs_arn_queue(struct slice arn)
 bool
 sqs_is_fifo(struct slice queue)
 {
-    return queue.size >= 5 && memcmp(slice_end(queue) - 5, ".fifo", 5) == 0;
+    return name_is_fifo(queue);
 }
 
 bool

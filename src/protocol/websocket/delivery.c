@@ -87,7 +87,7 @@ size_t
 delivery_format_around(const struct delivery *d, struct body_gap gap, struct bytes *out)
 {
     struct content c;
-    content_init(&c, d->body, &d->fields, ATTRIBUTES_JSON);
+    content_init(&c, &d->id, d->body, &d->fields, ATTRIBUTES_JSON);
     uint8_t *at = bytes_extend(out, 1 + (d->has_id ? ID_BYTES : 0));
     at = PUT_LITERAL(at, "{");
     if (d->has_id) {

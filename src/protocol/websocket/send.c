@@ -179,7 +179,7 @@ deliver(struct stream *s, const struct delivery *d)
         return;
     }
     if (d->fields.body_size < LONG_BYTES || s->out.borrowed.blob != NULL ||
-        d->fields.type == BODY_AMQP) {
+        d->fields.type == BODY_AMQP || d->fields.form == FORM_SNS) {
         size_t begin = ws_encode_begin(out);
         delivery_format(d, out);
         end_frame(s, begin);

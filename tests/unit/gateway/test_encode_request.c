@@ -279,6 +279,9 @@ expect_lists(struct api_request *original, struct api_request *decoded)
         expect_body(&original->send[i].publish, &decoded->send[i].publish);
         ck_assert_mem_eq(&decoded->send[i], &original->send[i], sizeof *original->send);
     }
+    ck_assert(slice_equal(
+        slice_of(decoded->subscription.data, decoded->subscription.size),
+        slice_of(original->subscription.data, original->subscription.size)));
     if (original->viewer != NULL)
         ck_assert_mem_eq(decoded->viewer, original->viewer, sizeof *original->viewer);
     if (original->operation == API_RECEIVE)
@@ -299,6 +302,7 @@ copy_plain(struct api_request *to, const struct api_request *from)
     memcpy(to, from, sizeof *to);
     memset(&to->rpc, 0, sizeof to->rpc);
     to->send = NULL;
+    to->subscription = (struct bytes){0};
     to->handles = NULL;
     to->handle_secs = NULL;
     to->settings = NULL;
@@ -329,6 +333,8 @@ START_TEST(an_api_request_of_any_operation_round_trips)
         for (uint8_t i = 0; i < entries; i++)
             fill_entry(api_request, i);
     }
+    if (operation >= API_SUBSCRIPTION_CREATE)
+        bytes_put_text(&api_request->subscription, "an encoded subscription");
     struct api_request *decoded = round_trip(&api_request->rpc);
     expect_lists(api_request, decoded);
     copy_plain(&plain[0], api_request);
@@ -444,7 +450,7 @@ encode_request_suite(void)
     tcase_add_loop_test(t, a_parser_error_round_trips_with_any_kind, RPC_LOGIN,
                         RPC_REFUSED + 1);
     tcase_add_loop_test(t, an_api_request_of_any_operation_round_trips, 0,
-                        API_MOVE_CANCEL + 1);
+                        API_SUBSCRIPTION_LIST + 1);
     tcase_add_test(t, a_reattach_round_trips);
     tcase_add_loop_test(t, a_signal_round_trips, RPC_CLOSED, RPC_PROGRESS + 1);
     tcase_add_test(t, out_of_range_fields_are_rejected);

@@ -359,7 +359,7 @@ END_TEST
 START_TEST(queue_and_task_descriptions_round_trip)
 {
     static const struct api_queue info = {
-        {1, [SETTING_COUNT - 1] = UINT64_MAX}, "other", 2, 3, 4, 5, 6, 7};
+        {1, [SETTING_COUNT - 1] = UINT64_MAX}, "other", 2, 3, 4, 5, 6, 7, 8};
     static const struct queue_task tasks[2] = {{{{1}},
                                                 TASK_DRY_REPLAY,
                                                 TASK_FAILED,
@@ -523,7 +523,7 @@ encode_response_suite(void)
     tcase_add_loop_test(t, received_messages_round_trip, API_RECEIVE, API_PEEK + 1);
     tcase_add_test(t, a_received_message_that_the_node_lacks_is_omitted);
     tcase_add_loop_test(t, queue_and_task_descriptions_round_trip, API_QUEUE_CREATE,
-                        API_MOVE_CANCEL + 1);
+                        API_SUBSCRIPTION_LIST + 1);
     tcase_add_loop_test(t, consecutive_deliveries_carry_a_shared_body_once, 0, 2);
     tcase_add_test(t, a_durable_body_is_sent_by_reference_and_awaited);
     tcase_add_loop_test(t, a_body_that_no_state_has_is_sent_inline, 0, 2);

@@ -475,6 +475,18 @@ core_reply(struct core *core, struct api_request *api_request)
     case API_MOVE_CANCEL:
         handle_task(core, q, api_request);
         break;
+    case API_TOPIC_CREATE:
+    case API_TOPIC_SET:
+    case API_TOPIC_GET:
+    case API_TOPIC_DELETE:
+    case API_TOPIC_LIST:
+    case API_SUBSCRIPTION_CREATE:
+    case API_SUBSCRIPTION_SET:
+    case API_SUBSCRIPTION_GET:
+    case API_SUBSCRIPTION_DELETE:
+    case API_SUBSCRIPTION_LIST:
+        api_request->code = FAILURE_COMMAND;
+        break;
     }
     return true;
 }

@@ -1,0 +1,128 @@
+/* Writes SNS notifications.
+ *
+ * Holdfast does not sign notifications. Parsers of notifications nevertheless require the three
+ * signature fields, and Amazon's parser for .NET also requires that SigningCertURL names a host of
+ * Amazon. The fields are therefore present, with a fixed Signature and the URL of a certificate
+ * that does not exist. Every attempt to verify the signature fails (decision 125). */
+#include "protocol/content/notification.h"
+
+#include "base/calendar.h"
+#include "base/text.h"
+#include "base/topic_name.h"
+#include "encoding/sqs_block.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+/* The region of a message that was not published through SNS. */
+#define DEFAULT_REGION "us-east-1"
+#define SIGNATURE      "dW5zaWduZWQ=" /* The word "unsigned" in base64. */
+
+/* Appends `before`, `text` and `after`. Only
+ * `text` is escaped. */
+static void
+put_joined(struct bytes *out, const char *before, struct slice text, const char *after)
+{
+    bytes_put_text(out, before);
+    json_escape(out, text);
+    bytes_put_text(out, after);
+}
+
+static void
+put_topic_arn(struct bytes *out, struct slice region, struct slice topic)
+{
+    put_joined(out, "arn:aws:sns:", region, ":" AWS_ACCOUNT ":");
+    json_escape(out, topic);
+}
+
+static void
+put_timestamp(struct bytes *out, uint64_t unix_ms)
+{
+    struct calendar_time t = calendar_time_of(unix_ms / 1000);
+    bytes_printf(out, ",\"Timestamp\":\"%04u-%02u-%02uT%02u:%02u:%02u.%03uZ\"", t.year,
+                 t.month, t.day, t.hour, t.minute, t.second,
+                 (unsigned)(unix_ms % 1000));
+}
+
+static void
+put_attribute(struct bytes *out, bool is_first, const struct sqs_block_attribute *a)
+{
+    put_joined(out, is_first ? ",\"MessageAttributes\":{\"" : ",\"", a->name, "\":{");
+    put_joined(out, "\"Type\":\"", a->type, "\",\"Value\":\"");
+    if (!a->is_binary)
+        json_escape(out, a->value);
+    else if (a->value.size > 0)
+        base64_encode(a->value, bytes_extend(out, base64_encoded_size(a->value.size)));
+    bytes_put_text(out, "\"}");
+}
+
+/* A message has either `stored` attributes from SQS or SNS, or the converted attributes in
+ * `published`. */
+static void
+put_attributes(struct bytes *out, struct slice stored, const struct content *published)
+{
+    static const char *const types[] = {[ATTRIBUTE_TEXT] = "String",
+                                        [ATTRIBUTE_NUMBER] = "Number",
+                                        [ATTRIBUTE_BINARY] = "Binary"};
+    struct sqs_block_attribute a;
+    size_t count = 0;
+    while (sqs_block_next(&stored, &a))
+        put_attribute(out, count++ == 0, &a);
+    for (size_t i = 0; i < published->attribute_count; i++) {
+        const struct attribute *converted = &published->attributes[i];
+        a = (struct sqs_block_attribute){
+            .name = converted->name,
+            .type = slice_from_text(types[converted->type]),
+            .value = converted->value,
+            .is_binary = converted->type == ATTRIBUTE_BINARY,
+        };
+        put_attribute(out, count++ == 0, &a);
+    }
+    if (count > 0)
+        bytes_put_u8(out, '}');
+}
+
+void
+notification_put(struct bytes *out,
+                 const struct uuid *message_id,
+                 const struct content *published,
+                 const struct envelope *envelope)
+{
+    char id[UUID_TEXT_SIZE];
+    struct sqs_block block;
+    bool is_fifo = name_is_fifo(envelope->topic);
+    if (sqs_block_read(published->own, &block) != ST_OK)
+        block = (struct sqs_block){.count = 0};
+    struct slice region =
+        block.region.size > 0 ? block.region : slice_from_text(DEFAULT_REGION);
+    uuid_format(&envelope->publish_id, id);
+    put_joined(out, "{\"Type\":\"Notification\",\"MessageId\":\"",
+               slice_of(id, sizeof id), "\"");
+    if (is_fifo)
+        bytes_printf(out, ",\"SequenceNumber\":\"%020" PRIu64 "\"",
+                     uuid7_sequence(&envelope->publish_id));
+    bytes_put_text(out, ",\"TopicArn\":\"");
+    put_topic_arn(out, region, envelope->topic);
+    if (block.subject.size > 0)
+        put_joined(out, "\",\"Subject\":\"", block.subject, "");
+    /* A stored body is already the contents of a JSON string. */
+    bytes_put_text(out, "\",\"Message\":\"");
+    bytes_put_slice(out, published->body);
+    bytes_put_u8(out, '"');
+    put_timestamp(out, uuid7_ms(&envelope->publish_id));
+    if (!is_fifo)
+        put_joined(out,
+                   ",\"SignatureVersion\":\"1\",\"Signature\":\"" SIGNATURE "\""
+                   ",\"SigningCertURL\":\"https://sns.",
+                   region, ".amazonaws.com/SimpleNotificationService-unsigned.pem\"");
+    /* The reserved domain "invalid" never resolves. A link cannot unsubscribe, because every
+     * request must be signed. */
+    bytes_put_text(out, ",\"UnsubscribeURL\":\"https://holdfast.invalid/"
+                        "?Action=Unsubscribe&SubscriptionArn=");
+    put_topic_arn(out, region, envelope->topic);
+    struct uuid subscription = envelope_subscription_id(envelope, message_id);
+    uuid_format(&subscription, id);
+    put_joined(out, ":", slice_of(id, sizeof id), "\"");
+    put_attributes(out, block.attributes, published);
+    bytes_put_u8(out, '}');
+}

@@ -1,0 +1,418 @@
+/* Implements the SNS actions on subscriptions. Only the protocol sqs is supported. The broker checks
+ * the permissions for these actions (broker/api_subscription.c). */
+#include "base/json.h"
+#include "base/text.h"
+#include "filter/predicate.h"
+#include "protocol/sns/internal.h"
+#include "protocol/sqs/internal.h"
+#include "rpc/api_subscription.h"
+
+#define ARN_BYTES            512
+#define REDRIVE_POLICY_BYTES 2048
+/* The text that precedes the name of an attribute in the errors of Subscribe. */
+#define SUBSCRIBE_REASON     "Attributes Reason: "
+
+/* Stores the name of the queue in an ARN of SQS. Returns false if the text is no such ARN. */
+static bool
+parse_queue_arn(struct slice text, struct slice *ret_queue)
+{
+    struct arn arn;
+    if (text.size > ARN_BYTES || !is_message_text(text) || !arn_parse(text, &arn) ||
+        !sns_is_text(arn.service, "sqs"))
+        return false;
+    *ret_queue = arn.resource;
+    return arn.resource.size > 0 && arn.resource.size <= API_NAME_BYTES;
+}
+
+/* Stores the name of the queue in a RedrivePolicy, borrowed from `buffer`. Returns NULL, or the
+ * reason why the policy is invalid. */
+static const char *
+parse_redrive_policy(struct slice text, struct bytes *buffer, struct slice *ret_queue)
+{
+    struct json_object policy;
+    json_object_init(&policy);
+    bytes_clear(buffer);
+    bool is_object = text.size > 0 && text.size <= REDRIVE_POLICY_BYTES &&
+                     json_parse(&policy, text) == JSON_IS_OBJECT;
+    const struct json_member *arn = json_find(&policy, "deadLetterTargetArn");
+    const char *reason = NULL;
+    if (!is_object)
+        reason =
+            "failed to parse JSON. The value must be an object of at most 2048 bytes.";
+    else if (arn == NULL || arn->type != JSON_STRING ||
+             json_unescape(arn->value, buffer) != ST_OK ||
+             !parse_queue_arn(sns_contents(buffer), ret_queue))
+        reason = "deadLetterTargetArn is an invalid arn";
+    else if (policy.count > 1)
+        reason = "deadLetterTargetArn must be the only member";
+    json_object_fini(&policy);
+    return reason;
+}
+
+static bool
+set_redrive_policy(struct sns_exchange *e,
+                   const char *reason_prefix,
+                   struct slice value,
+                   struct api_subscription *s)
+{
+    s->sets |= API_SETS_FALLBACK;
+    s->redrive_policy = value;
+    if (value.size == 0)
+        return true;
+    const char *reason =
+        parse_redrive_policy(value, &e->thread_context->text, &s->fallback);
+    if (reason == NULL && name_is_fifo(s->fallback) && !name_is_fifo(e->topic))
+        reason = "A FIFO queue cannot be the dead-letter queue of a standard topic.";
+    return reason == NULL ||
+           sns_fail(e, SNS_PARAMETER, "%sRedrivePolicy: %s", reason_prefix, reason);
+}
+
+/* Adds one attribute to *s. A filter policy is not validated yet, because its rules depend on
+ * another attribute. */
+static bool
+assign(struct sns_exchange *e,
+       const char *reason_prefix,
+       struct slice name,
+       struct slice value,
+       struct api_subscription *s)
+{
+    if (sns_is_text(name, "RawMessageDelivery")) {
+        s->sets |= API_SETS_RAW;
+        return sns_parse_bool(value, &s->is_raw) ||
+               sns_fail(
+                   e, SNS_PARAMETER,
+                   "%sRawMessageDelivery: Invalid value [%.*s]. Must be true or false.",
+                   reason_prefix, QUOTED(value));
+    }
+    if (sns_is_text(name, "FilterPolicyScope")) {
+        s->sets |= API_SETS_SCOPE;
+        s->filters_body = sns_is_text(value, "MessageBody");
+        return s->filters_body || sns_is_text(value, "MessageAttributes") ||
+               sns_fail(e, SNS_PARAMETER,
+                        "%sFilterPolicyScope: Invalid value [%.*s]. Please use either "
+                        "MessageBody or MessageAttributes",
+                        reason_prefix, QUOTED(value));
+    }
+    if (sns_is_text(name, "FilterPolicy")) {
+        s->sets |= API_SETS_POLICY;
+        s->policy = value;
+        return true;
+    }
+    if (sns_is_text(name, "RedrivePolicy"))
+        return set_redrive_policy(e, reason_prefix, value, s);
+    bool is_replay = sns_is_text(name, "ReplayPolicy");
+    if (!is_replay && !sns_is_text(name, "DeliveryPolicy") &&
+        !sns_is_text(name, "SubscriptionRoleArn"))
+        return sns_fail(
+            e, SNS_PARAMETER,
+            "%sAttributeName Reason: The attribute '%.*s' is unknown or cannot "
+            "be set",
+            reason_prefix, QUOTED(name));
+    return value.size == 0 || sns_is_text(value, "{}") ||
+           sns_fail(e, SNS_PARAMETER, "%s%.*s: %s", reason_prefix, QUOTED(name),
+                    is_replay ? "The attribute is not supported. Use the command "
+                                "'holdfastctl replay start'."
+                              : "The attribute does not apply to the protocol sqs.");
+}
+
+/* Validates s->policy in the given language, so that the leader spends no time on most invalid
+ * policies. Replaces a policy without conditions by the empty text. */
+static bool
+check_policy(struct sns_exchange *e,
+             const char *reason_prefix,
+             enum filter_language language,
+             struct api_subscription *s)
+{
+    struct filter_error error;
+    if (s->policy.size == 0)
+        return true;
+    struct predicate *p = predicate_compile(language, s->policy, &error);
+    if (p == NULL)
+        return sns_fail(e, SNS_PARAMETER, "%s%s", reason_prefix, error.text);
+    if (predicate_is_empty(p))
+        s->policy = slice_of(NULL, 0);
+    predicate_put(p);
+    return true;
+}
+
+static struct api_request *
+request_with(struct sns_exchange *e,
+             enum api_operation operation,
+             const struct api_subscription *s)
+{
+    struct api_request *request = sns_request_new(e, operation, 0, 0);
+    if (request != NULL)
+        api_subscription_put(&request->subscription, s);
+    return request;
+}
+
+/* Writes the error for a failure to create or change a subscription. */
+static bool
+fail_change(struct sns_exchange *e,
+            const char *reason_prefix,
+            const struct api_request *request)
+{
+    struct slice filter_error = sns_contents(&request->names);
+    switch (request->code) {
+    case FAILURE_BOUND:
+        /* MassTransit looks for the word "exists" in this message. */
+        return sns_fail(e, SNS_PARAMETER,
+                        SUBSCRIBE_REASON
+                        "Subscription already exists with different attributes");
+    case FAILURE_TOPIC_FILTER:
+        return sns_fail(e, SNS_PARAMETER, "%s%.*s", reason_prefix,
+                        QUOTED(filter_error));
+    case FAILURE_NO_TARGET:
+        return sns_fail(e, SNS_PARAMETER,
+                        "%sRedrivePolicy: must use a FIFO queue as DLQ for a FIFO "
+                        "Subscription to a FIFO Topic.",
+                        reason_prefix);
+    case FAILURE_NAME:
+        return sns_fail(
+            e, SNS_PARAMETER,
+            "SQS endpoint ARN Reason: The Endpoint or the RedrivePolicy has an "
+            "invalid queue name");
+    case FAILURE_SUBSCRIPTIONS:
+    case FAILURE_QUOTA_QUEUES:
+        return sns_fail(e, SNS_SUBSCRIPTION_LIMIT, "%s", failure_text(request->code));
+    case FAILURE_DENIED:
+        return sns_fail(
+            e, SNS_DENIED,
+            "The access key needs the permission manage or admin on the topic "
+            "and on the queue, and the permission publish on the queue that a "
+            "RedrivePolicy names.");
+    default:
+        return sns_fail_code(e, request->code);
+    }
+}
+
+/* --- Subscribe and Unsubscribe --- */
+
+static bool
+read_endpoint(struct sns_exchange *e, struct api_subscription *s)
+{
+    struct slice protocol = params_get(e->params, "Protocol");
+    s->endpoint = params_get(e->params, "Endpoint");
+    if (!sns_is_text(protocol, "sqs") && !sns_is_text(protocol, "SQS"))
+        return sns_fail(
+            e, SNS_PARAMETER,
+            "Protocol Reason: The protocol '%.*s' is not supported. Holdfast "
+            "delivers only to queues, with the protocol sqs",
+            QUOTED(protocol));
+    if (!parse_queue_arn(s->endpoint, &s->queue))
+        return sns_fail(e, SNS_PARAMETER, "SQS endpoint ARN");
+    return !name_is_fifo(s->queue) || name_is_fifo(e->topic) ||
+           sns_fail(
+               e, SNS_PARAMETER,
+               "Endpoint Reason: FIFO SQS Queues can not be subscribed to standard SNS "
+               "topics");
+}
+
+/* ReturnSubscriptionArn makes no difference, because a subscription needs no confirmation. */
+struct api_request *
+sns_subscribe_request(struct sns_exchange *e)
+{
+    const struct row *rows = e->thread_context->rows;
+    struct api_subscription s = {
+        .principal = slice_of(e->signer.key->id, e->signer.key->id_size)};
+    size_t count;
+    if (!sns_read_topic(e, "TopicArn") || !read_endpoint(e, &s) ||
+        !sns_read_attributes(e, &count))
+        return NULL;
+    for (size_t i = 0; i < count; i++)
+        if (!assign(e, SUBSCRIBE_REASON, rows[i].fields[0], rows[i].fields[1], &s))
+            return NULL;
+    /* An empty value does not conflict with the value of an existing subscription. */
+    if (s.policy.size == 0)
+        s.sets &= (uint8_t)~API_SETS_POLICY;
+    if (s.fallback.size == 0)
+        s.sets &= (uint8_t)~API_SETS_FALLBACK;
+    if (!check_policy(e, SUBSCRIBE_REASON,
+                      s.filters_body ? FILTER_SNS_BODY : FILTER_SNS_ATTRIBUTES, &s))
+        return NULL;
+    return request_with(e, API_SUBSCRIPTION_CREATE, &s);
+}
+
+/* Decodes the one subscription in a successful reply. */
+static bool
+read_reply(struct sns_exchange *e,
+           const struct api_request *request,
+           struct api_subscription *ret_subscription)
+{
+    struct reader r = reader_of(sns_contents(&request->names));
+    return api_subscription_next(&r, ret_subscription) ||
+           sns_fail_code(e, FAILURE_INTERNAL);
+}
+
+bool
+sns_subscribe_respond(struct sns_exchange *e, const struct api_request *request)
+{
+    struct api_subscription s;
+    if (request->code != 0)
+        return fail_change(e, SUBSCRIBE_REASON, request);
+    if (!read_reply(e, request, &s))
+        return false;
+    output_text(&e->out, "SubscriptionArn", sns_arn_of(e, e->topic, &s.id));
+    return true;
+}
+
+struct api_request *
+sns_unsubscribe_request(struct sns_exchange *e)
+{
+    struct api_subscription s = {.sets = 0};
+    return sns_read_subscription(e, &s.id)
+               ? request_with(e, API_SUBSCRIPTION_DELETE, &s)
+               : NULL;
+}
+
+bool
+sns_unsubscribe_respond(struct sns_exchange *e, const struct api_request *request)
+{
+    return request->code == 0 || request->code == FAILURE_NO_SUBSCRIPTION ||
+           sns_fail_code(e, request->code);
+}
+
+/* --- Attributes --- */
+
+/* Only the leader knows the subscription's FilterPolicyScope. The policy is validated here for
+ * the scope MessageBody, which accepts the most policies, and the leader validates it again. */
+struct api_request *
+sns_set_subscription_request(struct sns_exchange *e)
+{
+    struct api_subscription s = {.sets = 0};
+    if (!sns_read_subscription(e, &s.id) ||
+        !assign(e, "", params_get(e->params, "AttributeName"),
+                params_get(e->params, "AttributeValue"), &s) ||
+        !check_policy(e, "", FILTER_SNS_BODY, &s))
+        return NULL;
+    return request_with(e, API_SUBSCRIPTION_SET, &s);
+}
+
+bool
+sns_set_subscription_respond(struct sns_exchange *e, const struct api_request *request)
+{
+    return request->code == 0 || fail_change(e, "", request);
+}
+
+struct api_request *
+sns_get_subscription_request(struct sns_exchange *e)
+{
+    struct api_subscription s = {.sets = 0};
+    return sns_read_subscription(e, &s.id) ? request_with(e, API_SUBSCRIPTION_GET, &s)
+                                           : NULL;
+}
+
+/* Returns the ARN of a queue between two texts, borrowed from the scratch buffer. */
+static struct slice
+queue_arn_in(struct sns_exchange *e,
+             const char *before,
+             struct slice queue,
+             const char *after)
+{
+    struct bytes *out = &e->thread_context->scratch;
+    bytes_clear(out);
+    bytes_printf(out, "%s" SQS_ARN "%.*s:" AWS_ACCOUNT ":%.*s%s", before,
+                 QUOTED(e->region), QUOTED(queue), after);
+    return sns_contents(out);
+}
+
+/* Writes the fields that both a list of subscriptions and the map of attributes have. */
+static void
+put_summary(struct sns_exchange *e,
+            const struct api_subscription *s,
+            void (*put)(struct sns_exchange *e, const char *key, struct slice value))
+{
+    put(e, "SubscriptionArn", sns_arn_of(e, s->topic, &s->id));
+    put(e, "TopicArn", sns_arn_of(e, s->topic, NULL));
+    put(e, "Protocol", slice_from_text("sqs"));
+    put(e, "Endpoint",
+        s->endpoint.size > 0 ? s->endpoint : queue_arn_in(e, "", s->queue, ""));
+    put(e, "Owner", slice_from_text(AWS_ACCOUNT));
+}
+
+/* Returns the client's own text, unless an operator has since chosen another fallback queue. */
+static struct slice
+redrive_policy_of(struct sns_exchange *e, const struct api_subscription *s)
+{
+    struct slice queue;
+    if (parse_redrive_policy(s->redrive_policy, &e->thread_context->text, &queue) ==
+            NULL &&
+        slice_equal(queue, s->fallback))
+        return s->redrive_policy;
+    return queue_arn_in(e, "{\"deadLetterTargetArn\":\"", s->fallback, "\"}");
+}
+
+bool
+sns_get_subscription_respond(struct sns_exchange *e, const struct api_request *request)
+{
+    struct bytes *principal = &e->thread_context->block;
+    struct api_subscription s;
+    if (request->code != 0)
+        return sns_fail_code(e, request->code);
+    if (!read_reply(e, request, &s))
+        return false;
+    output_item_begin(&e->out, "Attributes");
+    put_summary(e, &s, sns_put_entry);
+    sns_put_entry(e, "PendingConfirmation", slice_from_text("false"));
+    sns_put_entry(e, "ConfirmationWasAuthenticated", slice_from_text("true"));
+    sns_put_entry(e, "RawMessageDelivery",
+                  slice_from_text(s.is_raw ? "true" : "false"));
+    if (s.principal.size > 0) {
+        bytes_clear(principal);
+        bytes_printf(principal, SNS_USER_ARN "%.*s", QUOTED(s.principal));
+        sns_put_entry(e, "SubscriptionPrincipal", sns_contents(principal));
+    }
+    if (s.policy.size > 0) {
+        sns_put_entry(e, "FilterPolicy", s.policy);
+        sns_put_entry(
+            e, "FilterPolicyScope",
+            slice_from_text(s.filters_body ? "MessageBody" : "MessageAttributes"));
+    }
+    if (s.fallback.size > 0)
+        sns_put_entry(e, "RedrivePolicy", redrive_policy_of(e, &s));
+    output_item_end(&e->out, "Attributes");
+    return true;
+}
+
+/* --- Lists --- */
+
+struct api_request *
+sns_list_subscriptions_request(struct sns_exchange *e)
+{
+    struct api_subscription after = {.sets = 0};
+    return sns_read_token(e, &after.topic, &after.queue)
+               ? request_with(e, API_SUBSCRIPTION_LIST, &after)
+               : NULL;
+}
+
+struct api_request *
+sns_list_by_topic_request(struct sns_exchange *e)
+{
+    return sns_read_topic(e, "TopicArn") ? sns_list_subscriptions_request(e) : NULL;
+}
+
+static void
+put_member(struct sns_exchange *e, const char *key, struct slice value)
+{
+    output_text(&e->out, key, value);
+}
+
+bool
+sns_list_subscriptions_respond(struct sns_exchange *e,
+                               const struct api_request *request)
+{
+    struct reader r = reader_of(sns_contents(&request->names));
+    struct api_subscription s, last = {.sets = 0};
+    if (request->code != 0)
+        return sns_fail_code(e, request->code);
+    output_item_begin(&e->out, "Subscriptions");
+    for (; api_subscription_next(&r, &s); last = s) {
+        output_item_begin(&e->out, "member");
+        put_summary(e, &s, put_member);
+        output_item_end(&e->out, "member");
+    }
+    output_item_end(&e->out, "Subscriptions");
+    if (request->has_more)
+        sns_put_token(e, last.topic, last.queue);
+    return true;
+}
