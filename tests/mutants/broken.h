@@ -130,6 +130,9 @@ enum broken {
     BROKEN_ACCOUNT_UNDO,
     BROKEN_ACCOUNT_MOVE,
     BROKEN_DEAD_LIMIT,
+    BROKEN_MATCHES,
+    BROKEN_PREDICATE,
+    BROKEN_RESUME_LAG,
 
     BROKEN_BACKLOG_SYNC, /* The paging mutants, which tests/sim/mutant.c describes. */
     BROKEN_REMOVAL,

@@ -518,8 +518,9 @@ checker_emitted(struct checker *k,
                 const struct sim_conn *conn,
                 const struct rpc_msg *rpc)
 {
-    if (s->clients[conn->client].kind == CLIENT_TOPIC)
-        return; /* checker_topics.c checks these when they reach the client. */
+    if (s->clients[conn->client].kind == CLIENT_TOPIC ||
+        s->clients[conn->client].kind == CLIENT_BOUND)
+        return; /* These outputs are checked when they reach the client. */
     if (s->clients[conn->client].kind == CLIENT_LINK) {
         links_reported(s, conn, rpc);
     } else if (s->clients[conn->client].kind == CLIENT_BACKLOG &&

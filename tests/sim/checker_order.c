@@ -4,6 +4,7 @@
 #include "checker.h"
 
 #include "backlog.h"
+#include "bindings.h"
 #include "broker/internal.h"
 #include "links.h"
 #include "outputs.h"
@@ -158,6 +159,8 @@ static void
 check_retention(const struct message *m, uint64_t now_ms)
 {
     bool is_deep = strcmp(m->queue->name, DEEP_QUEUE) == 0;
+    if (bound_queue_named(m->queue->name) != BOUND_QUEUES)
+        return; /* These queues have no retention. */
     uint64_t keep_ms = 1000 * (is_deep ? world->deep->retention_secs
                                        : pull_world(world).retention_secs);
     if (m->fields.ttl_ms != 0 && (keep_ms == 0 || m->fields.ttl_ms < keep_ms))

@@ -2,6 +2,7 @@
  * invariants. At the end, the state must contain exactly the messages that were
  * confirmed and not settled. */
 #include "base/mem.h"
+#include "bindings.h"
 #include "checker.h"
 #include "client.h"
 #include "segments.h"
@@ -404,6 +405,7 @@ checker_finish(struct checker *k, struct sim *s)
     pull_finish(s, replica_state(leader->replica));
     links_finish(s, replica_state(leader->replica));
     topics_finish(s, replica_state(leader->replica));
+    bound_finish(s, replica_state(leader->replica));
     deep_finish(s, replica_state(leader->replica));
     check_messages(k, s, q);
     for (uint64_t key = 1; key <= checker_count(k); key++)

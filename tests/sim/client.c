@@ -142,6 +142,8 @@ take_api_reply(struct sim *s, struct sim_client *c, const struct api_request *re
 {
     if (c->kind == CLIENT_TOPIC)
         topics_got(s, c, reply);
+    else if (c->kind == CLIENT_BOUND)
+        bound_got(s, c, reply);
     else if (c->kind == CLIENT_BACKLOG)
         deep_got(s, c, reply);
     else
@@ -200,7 +202,8 @@ static bool
 must_avoid_sync(const struct sim *s, const struct sim_client *c)
 {
     bool needs_sync = c->kind == CLIENT_PULL || c->kind == CLIENT_LINK ||
-                      c->kind == CLIENT_TOPIC || c->kind == CLIENT_BACKLOG;
+                      c->kind == CLIENT_TOPIC || c->kind == CLIENT_BACKLOG ||
+                      c->kind == CLIENT_BOUND;
     return needs_sync && sim_durability(s, 2) < 2;
 }
 
@@ -226,6 +229,8 @@ wake(struct sim *s, struct sim_client *c)
         links_wake(s, c);
     } else if (c->kind == CLIENT_TOPIC) {
         topics_wake(s, c);
+    } else if (c->kind == CLIENT_BOUND) {
+        bound_wake(s, c);
     } else if (c->kind == CLIENT_BACKLOG) {
         deep_wake(s, c);
     } else {
@@ -297,6 +302,12 @@ sim_clients_open(struct sim *s)
     }
     if (s->options.world / 4 % 2 == 0)
         s->news = mem_calloc(1, sizeof *s->news);
+    else
+        s->bound = mem_calloc(1, sizeof *s->bound);
+    for (int i = 0; s->bound != NULL && i < 4; i++) {
+        s->clients[s->client_count].bound.is_publisher = i == 0;
+        open_one(s, CLIENT_BOUND);
+    }
     for (enum news_role role = 0; s->news != NULL && role <= NEWS_PUBLISHER; role++) {
         s->clients[s->client_count].topic.role = role;
         open_one(s, CLIENT_TOPIC);

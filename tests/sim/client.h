@@ -3,6 +3,7 @@
 #define HF_SIM_CLIENT_H
 
 #include "backlog.h"
+#include "bindings.h"
 #include "checker.h"
 #include "conn.h"
 #include "links.h"
@@ -23,6 +24,7 @@ enum client_kind {
     CLIENT_LINK,
     CLIENT_TOPIC,
     CLIENT_BACKLOG,
+    CLIENT_BOUND,
 };
 
 enum op_kind {
@@ -97,6 +99,7 @@ struct sim_client {
     struct link_client link;
     struct topic_client topic;
     struct deep_client deep;
+    struct bound_client bound;
     /* The number of copy messages published on this connection. */
     uint64_t copy_number;
     /* The connection on which the messages in `copies` were received. */

@@ -6,6 +6,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/archive.c tests/sim/archive.h tests/unit/store/memfiles.c tests/unit/store/memfiles.h \
 	tests/sim/checker.c tests/sim/checker.h \
 	tests/sim/checker_backlog.c tests/sim/backlog.h \
+	tests/sim/checker_bindings.c tests/sim/bindings.h \
 	tests/sim/checker_clock.c \
 	tests/sim/checker_dispatch.c \
 	tests/sim/checker_segments.c \
@@ -23,6 +24,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/client.c tests/sim/client.h \
 	tests/sim/client_admin.c \
 	tests/sim/client_backlog.c \
+	tests/sim/client_bindings.c \
 	tests/sim/client_copy.c \
 	tests/sim/client_links.c tests/sim/links.h \
 	tests/sim/client_producer.c \
@@ -76,6 +78,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=producer_outcome,--wrap=attempts_lease_value,--wrap=expiry_next_ready \
 	-Wl,--wrap=task_matches,--wrap=task_set,--wrap=task_runners_begin,--wrap=timer_set,--wrap=api_reply \
 	-Wl,--wrap=predicate_matches,--wrap=queue_replay,--wrap=backfill_replay,--wrap=topic_undo \
+	-Wl,--wrap=topic_publish,--wrap=topic_set_matches,--wrap=subscription_predicate,--wrap=subscription_move \
 	-Wl,--wrap=topic_needed_from,--wrap=archiving_eviction \
 	-Wl,--wrap=subscriptions_deliver,--wrap=subscription_defaults \
 	-Wl,--wrap=broker_handle,--wrap=broker_reattach,--wrap=broker_take_rpcs,--wrap=broker_await_gateways \

@@ -229,6 +229,10 @@ print_counts(const struct sim_counts *c)
                  (unsigned long long)c->moved, (unsigned long long)c->linked);
     (void)printf("topics: %llu messages received, %llu of them replayed\n",
                  (unsigned long long)c->of_topics, (unsigned long long)c->replayed);
+    (void)printf("bound queues: %llu messages received, %llu of them checked against "
+                 "their subscription\n",
+                 (unsigned long long)c->of_bindings,
+                 (unsigned long long)c->bindings_checked);
     (void)printf("failover: reattached %llu, replies from the log %llu, retried %llu "
                  "(duplicates %llu), closed by their node %llu; frames with body "
                  "references %llu, continuation frames %llu\n",

@@ -366,6 +366,17 @@ static const struct mutant mutants[] = {
      .what = "nodes with full disks evict archive files regardless of their peers",
      .broken = BROKEN_EVICT_NEEDED,
      .plan = "3000 full all 700, 5000 full all 700, 7000 full all 7000"},
+    /* The mutants of queues that are bound to topics. */
+    {.name = "match-lost",
+     .what = "the subscription in a topic's second slot misses messages that match its "
+             "filter",
+     .broken = BROKEN_MATCHES},
+    {.name = "failover-drops-filter",
+     .what = "after a failover, the filters of bound queues match every message",
+     .broken = BROKEN_PREDICATE},
+    {.name = "resume-skips-lag",
+     .what = "a bound queue does not catch up after a pause",
+     .broken = BROKEN_RESUME_LAG},
     /* The mutants of accounts and of the limits of dead-letter queues. */
     {.name = "account-rollback",
      .what = "a rollback refunds an archived message to the wrong account",

@@ -1,8 +1,10 @@
 /* The mutants of topics. All nodes break a rule in the same way, so the comparison of
  * states cannot detect it and checker_topics.c must. mutant_wrap.c explains the
  * wrapping. */
+#include "broker/backfill.h"
 #include "broker/internal.h"
 #include "broker/topics.h"
+#include "checker.h"
 #include "mutant.h"
 #include "queue/undo_records.h"
 #include "replica/archiving.h"
@@ -105,4 +107,40 @@ __wrap_archiving_eviction(const struct replica *r)
 {
     return mutant_breaks(BROKEN_EVICT_NEEDED) ? EVICT_ANY
                                               : __real_archiving_eviction(r);
+}
+
+/* --- The mutants that checker_bindings.c must detect --- */
+
+WRAPPED(topic_set_matches);
+WRAPPED(subscription_predicate);
+WRAPPED(subscription_move);
+
+void
+__wrap_topic_set_matches(struct topic *t, struct slice matches)
+{
+    __real_topic_set_matches(t, matches);
+    if (checker_world()->bound != NULL && mutant_breaks(BROKEN_MATCHES))
+        t->matches[0] &= (uint8_t)~2u;
+}
+
+const struct predicate *
+__wrap_subscription_predicate(struct subscription *sub)
+{
+    const struct sim *s = checker_world();
+    return s->bound != NULL && s->epoch_count > 1 && mutant_breaks(BROKEN_PREDICATE)
+               ? NULL
+               : __real_subscription_predicate(sub);
+}
+
+void
+__wrap_subscription_move(struct broker *b,
+                         const struct subscription *sub,
+                         const struct subscription_position *position,
+                         bool is_sync)
+{
+    struct subscription_position changed = *position;
+    if (checker_world()->bound != NULL && sub->fields.position.is_paused &&
+        !position->is_paused && mutant_breaks(BROKEN_RESUME_LAG))
+        changed.cursor = sub->topic->topic->end;
+    __real_subscription_move(b, sub, &changed, is_sync);
 }

@@ -127,6 +127,7 @@ struct sim_counts {
     uint64_t settled, delivered, resumed, resumes_refused, reads, admin, redriven;
     uint64_t copies, copies_delivered;
     uint64_t calls, leased, repeated, moved, linked, of_topics, replayed;
+    uint64_t of_bindings, bindings_checked;
     uint64_t attached, recovered, retried, closed, duplicates, body_refs, parts;
     uint64_t paged_out, paged_in, drained;
     uint64_t segments, key_segments, segments_dropped, segments_corrupted;
@@ -298,8 +299,10 @@ struct sim {
     struct pulls *pulls; /* The messages of the SQS and SMQ clients (checker_pull.c). */
     struct linked *linked; /* The messages of the AMQP clients (links.h). */
     uint64_t linked_count;
-    /* The state of the topic checks (topics.h), or NULL if this run has no topics. */
+    /* The state of the topic checks (topics.h), or NULL. */
     struct news *news;
+    /* The state of the checks of bound queues (bindings.h). A run has either this or `news`. */
+    struct bound *bound;
     struct deep *deep; /* The messages of the backlog clients (backlog.h). */
     /* The nodes' resident budget and segment size (struct broker_options). */
     uint64_t resident_bytes;
