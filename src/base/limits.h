@@ -143,7 +143,8 @@
 #define LIMIT_QUEUES                   10000
 /* The maximum number of subscriptions per topic. */
 #define LIMIT_SUBSCRIPTIONS            2000
-/* The maximum memory of all subscriptions with their filters, without any messages. */
+/* The maximum memory of all subscriptions with their filters, without any messages. They may
+ * also use at most a quarter of the leader's memory for messages. */
 #define LIMIT_SUBSCRIPTIONS_BYTES      (64u << 20)
 /* The maximum size of the data that a protocol keeps with a subscription. */
 #define LIMIT_SUBSCRIPTION_NOTES_BYTES 4096

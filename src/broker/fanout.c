@@ -118,10 +118,11 @@ static void
 add_matches(struct broker *b, struct leader_queue *lq)
 {
     size_t size = sizeof lq->matches;
-    while (size > 0 && lq->matches[size - 1] == 0)
-        size--;
-    if (size == 0)
+    static const uint8_t none[MATCHES_BYTES];
+    if (memcmp(lq->matches, none, size) == 0)
         return;
+    while (lq->matches[size - 1] == 0)
+        size--;
     struct record record;
     record.type = RECORD_MATCHES;
     record.queue = lq->queue->number;

@@ -15,9 +15,7 @@
 #include <assert.h>
 #include <string.h>
 
-#define SUFFIX_BYTES            (sizeof SUBSCRIPTION_DLQ_SUFFIX - 1)
-/* Subscriptions may use this much memory even on a node with little memory for messages. */
-#define SUBSCRIPTIONS_MIN_BYTES (8u << 20)
+#define SUFFIX_BYTES (sizeof SUBSCRIPTION_DLQ_SUFFIX - 1)
 
 /* Checks that count more queues are allowed and that spec is valid. Returns 0 or an
  * error code. */
@@ -78,8 +76,7 @@ admit_bytes(const struct broker *b, uint64_t growth_bytes)
     struct tenant *t = operate_creator(b);
     uint64_t used_bytes = b->state->subscriptions_bytes;
     /* Subscriptions cannot be paged out, so they must leave most memory to messages. */
-    uint64_t max_bytes = min_u64(LIMIT_SUBSCRIPTIONS_BYTES,
-                                 max_u64(b->messages_max / 4, SUBSCRIPTIONS_MIN_BYTES));
+    uint64_t max_bytes = min_u64(LIMIT_SUBSCRIPTIONS_BYTES, b->messages_max / 4);
     if (growth_bytes == 0)
         return 0;
     if (b->is_full)

@@ -192,8 +192,11 @@ news_check_snapshot(struct news *n)
         ck_assert_int_eq(snapshot_loader_feed(loader, blob_slice(chunk)), ST_OK);
     }
     snapshot_end(snapshot);
-    state_free(n->w.other);
+    struct state *old = n->w.other;
     ck_assert_int_eq(snapshot_loader_finish(loader, &n->w.other), ST_OK);
+    n->w.other->backlog_cb = old->backlog_cb;
+    n->w.other->backlog_ctx = old->backlog_ctx;
+    state_free(old);
     ck_assert_uint_eq(n->w.other->shared_bytes, n->w.state->shared_bytes);
     ck_assert_pstr_eq(world_check(&n->w), NULL);
     return size;
