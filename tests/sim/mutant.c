@@ -335,7 +335,7 @@ static const struct mutant mutants[] = {
      .plan = "2000 kill all 1500, 5000 kill all 1500, 8000 kill all 1500"},
     /* The mutants of topics. */
     {.name = "no-filter",
-     .what = "messages from the archive bypass the filter",
+     .what = "every message passes the filter of a subscription",
      .broken = BROKEN_FILTER},
     {.name = "replay-new-time",
      .what = "a replayed message has a new time",

@@ -55,8 +55,10 @@ publish(int count)
         ck_assert_uint_eq(broker_create_topic(b, &spec), 0);
     record_publish_set_body(&p, slice_from_text(""), slice_of(body, sizeof body));
     p.fields.received_ms = broker_cluster_time_ms(b);
+    struct blob *blob = blob_copy(p.body);
     while (count-- > 0)
-        fanout_publish(b, leader_queue_of(topic()), NULL, &p, &labels);
+        fanout_publish(b, leader_queue_of(topic()), NULL, blob, &p, &labels);
+    blob_put(blob);
 }
 
 static uint64_t
