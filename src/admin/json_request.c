@@ -37,7 +37,11 @@ add_value(struct command *command, const struct json_member *m, bool is_setting)
     if (m->type != JSON_STRING && m->type != JSON_NUMBER)
         return false;
     if (is_setting) {
-        bytes_put_slice(&arg, m->key);
+        json_unescape_loosely(m->key, &arg);
+        if (arg.size > 0 && memchr(arg.data, '=', arg.size) != NULL) {
+            bytes_fini(&arg);
+            return false;
+        }
         bytes_put_u8(&arg, '=');
     }
     json_unescape_loosely(m->value, &arg);
@@ -142,6 +146,9 @@ add_fields(struct command *command, const struct json_object *o, bool is_wss)
     for (; (m = find_positional(def, o, count)) != NULL; count++)
         if (!add_positional(command, command_argument(def, count), m))
             return m;
+    const struct parameter *rest = command_argument(def, count);
+    const char *pairs =
+        rest != NULL && rest->kind == PARAMETER_SETTINGS ? rest->name : "settings";
     for (m = o->members; m < o->members + o->count; m++) {
         bool is_done = is_wss && (is_named(m, "cmd") || is_named(m, "context"));
         for (size_t i = 0; i < count; i++)
@@ -151,7 +158,7 @@ add_fields(struct command *command, const struct json_object *o, bool is_wss)
         if (is_wss && is_named(m, "text") &&
             (m->type == JSON_TRUE || m->type == JSON_FALSE))
             command->wants_text = m->type == JSON_TRUE;
-        else if (!(is_named(m, "settings") ? add_settings : add_option)(command, m))
+        else if (!(is_named(m, pairs) ? add_settings : add_option)(command, m))
             return m;
     }
     return NULL;

@@ -15,6 +15,7 @@
 #define ARG(field, ...)           {.kind = PARAMETER_ARGUMENT, .is_required = true, .name = field, .value = __VA_ARGS__}
 #define OPTIONAL_ARG(field, ...)  {.kind = PARAMETER_ARGUMENT, .name = field, .value = __VA_ARGS__}
 #define SETTINGS(...)             {.kind = PARAMETER_SETTINGS, .name = "settings", .schema = "Settings", .value = __VA_ARGS__}
+#define TAGS(...)                 {.kind = PARAMETER_SETTINGS, .name = "tags", .schema = "Tags", .value = __VA_ARGS__}
 #define INTEGER(low, high)        .type = TYPE_NUMBER, .min = low, .max = high
 #define EXAMPLE(...)              #__VA_ARGS__
 #define FIELDS(...)               (const struct reply_field[]){__VA_ARGS__, {.name = NULL}}

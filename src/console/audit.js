@@ -32,6 +32,7 @@ const ACTION_TEXTS = {
   "key.rotate": () => "rotated the secret of the key",
   "key.set": () => "changed the quotas or permissions of the key",
   "login.rotate": ({ role }) => `rotated the ${role} password of`,
+  "metadata.set": () => "changed the tags or attributes of",
   "msg.purge": (details) => `deleted ${count(details.count, "message")} from`,
   "queue.create": () => "created the queue",
   "queue.delete": () => "deleted the queue",

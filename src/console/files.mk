@@ -26,6 +26,7 @@ console_files = \
 	src/console/queues.js \
 	src/console/quotas.js \
 	src/console/replay.js \
+	src/console/tags.js \
 	src/console/tasks.js \
 	src/console/screen.js \
 	src/console/search.js \

@@ -15,6 +15,7 @@ import { action, showToast } from "./screen.js";
 import { isRecent, taskList } from "./tasks.js";
 import { settingsList } from "./settings.js";
 import { openBindDialog, topicsOfQueue } from "./subscriptions.js";
+import { tagList } from "./tags.js";
 import { openTestMessageDialog } from "./test-message.js";
 
 function busiestKeys(keys) {
@@ -148,6 +149,7 @@ export function queueScreen(name) {
           "div.side",
           busiestKeys(queue.keys),
           settings(queue),
+          tagList(queue),
           mayDelete && deleteButton(queue.kind, name, count(all, "message")),
         ),
       ),

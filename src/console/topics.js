@@ -9,6 +9,7 @@ import { amount, button, head, localButton, mainButton, mark, queueLink, section
 import { archiveChart, openReplayDialog } from "./replay.js";
 import { openBindDialog, ownsTopic, subscriptionButtons, subscriptionNotes } from "./subscriptions.js";
 import { isRecent, taskList } from "./tasks.js";
+import { tagList } from "./tags.js";
 import { openTestMessageDialog } from "./test-message.js";
 
 export function topicsScreen() {
@@ -93,6 +94,7 @@ export function topicScreen(name) {
       topic.archive_since_ms && archiveChart(topic),
       subscriptions(topic),
       tasks.length > 0 && section("Tasks", null, taskList(tasks)),
+      tagList(topic),
       may(topicName(name), "admin") && deleteButton("topic", name, contents),
     );
   }

@@ -38,6 +38,8 @@ test("queues, messages and sessions", async () => {
   await api.ok("queue/create", { name: "other", tier: "dev", settings: { "max-messages": 100 } });
   await api.ok("queue/declare", { name: "other", tier: "standard", settings: { "max-messages": 7, dispatch: "round-robin" } });
   await api.ok("queue/set", { name: "other", settings: { "max-messages": 50, "dead-letter-queue": queue } });
+  assert.deepEqual((await api.ok("queue/tag", { name: queue, tags: { 'a "b"': "c", d: "" } })).tags, { 'a "b"': "c", d: "" });
+  assert.deepEqual((await api.ok("queue/untag", { name: queue, tag: "d" })).tags, { 'a "b"': "c" });
   const id = await api.addDeadLetter(queue);
   await api.ok("msg/history", { queue, id });
   await api.ok("msg/inspect", { id });
@@ -68,6 +70,8 @@ test("queues, messages and sessions", async () => {
 test("topics, replays and archives", async () => {
   await api.ok("topic/create", { name: "news" });
   await api.ok("topic/set", { name: "news", settings: { "archive-days": 2 } });
+  await api.ok("topic/tag", { name: "news", tags: { team: "a" } });
+  await api.ok("topic/untag", { name: "news", tag: "team" });
   for (let i = 0; i < 40; i++) await api.administer("news", { cmd: "addmsg", body: "story", durability: 1, publisherkey: "k", kind: "a", topic: "b/c" });
   await api.ok("subscription/create", { name: "cms", topic: "news", kinds: "a" });
   await api.ok("topic/declare", { name: "news" });

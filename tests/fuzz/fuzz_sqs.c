@@ -8,16 +8,19 @@
  *   2  A raw HTTP request.
  *   3  The attributes of a stored message. They are in the WebSocket format if bit 4 is
  *      set, and otherwise in the SQS format. The higher bits also select whether the
- *      response is XML.
+ *      response is XML. If bit 3 is set, the input is instead a policy, which is also passed
+ *      to the functions with which the broker reads and edits policies.
  *
  * A response must be JSON or XML, an unsigned request must fail, and an API request to
  * the core must respect its limits. */
 #include "base/json_walk.h"
 #include "base/text.h"
+#include "broker/policy.h"
 #include "protocol/http/header.h"
 #include "protocol/http/request.h"
 #include "protocol/http/xml.h"
 #include "protocol/sqs/internal.h"
+#include "protocol/sqs/policy.h"
 #include "tests/fuzz/aws_signing.h"
 #include "tests/unit/protocol/sqs/core.h"
 
@@ -43,6 +46,13 @@ check_api_request(const struct api_request *api_request)
             api_request->target_size <= API_NAME_BYTES);
     require(api_request->wait_secs <= LIMIT_WAIT_SECS &&
             api_request->lease_secs <= LIMIT_LEASE_SECS);
+    struct reader changes =
+        reader_of(slice_of(api_request->changes.data, api_request->changes.size));
+    struct metadata_entry entry;
+    enum metadata_change change;
+    while (metadata_next_change(&changes, &change, &entry))
+        require(utf8_is_valid(entry.name) && utf8_is_valid(entry.value));
+    require(reader_done(&changes));
     for (unsigned i = 0; api_request->operation == API_SEND && i < api_request->entries;
          i++) {
         const struct api_send *s = &api_request->send[i];
@@ -167,6 +177,43 @@ receive_with(struct core *core, struct slice attributes, uint8_t how)
         call_action(core, "ReceiveMessage", all);
 }
 
+/* Adding a statement to a valid access policy must give a valid policy, from which that statement
+ * can be removed again. */
+static void
+use_policy(struct slice text)
+{
+    struct slice sid = slice_from_text("s"), none = {NULL, 0};
+    struct bytes added = {0}, removed = {0};
+    struct redrive_policy redrive;
+    (void)redrive_policy_parse(text, &redrive);
+    (void)redrive_allow_policy_check(text);
+    if (!utf8_is_valid(text))
+        return;
+    (void)policy_allows_source(text, slice_from_text("q"));
+    unsigned code = policy_edit(text, sid, slice_from_text("{\"Sid\":\"s\"}"), &added);
+    struct slice result = slice_of(added.data, added.size);
+    if (access_policy_check(text).fault == FAULT_NONE && text.size < 4096) {
+        require(code == 0 || code == FAILURE_STATEMENT_EXISTS);
+        require(policy_edit(code == 0 ? result : text, sid, none, &removed) == 0);
+        require(removed.size == 0 ||
+                access_policy_check(slice_of(removed.data, removed.size)).fault == FAULT_NONE);
+    }
+    bytes_fini(&added);
+    bytes_fini(&removed);
+}
+
+/* Reads back the tags and attributes that a request has stored, in both protocols. */
+static void
+read_metadata(struct core *core)
+{
+    if (core->queues[0].metadata.size == 0)
+        return;
+    call_action(core, "ListQueueTags", slice_from_text("{\"QueueUrl\":\"q\"}"));
+    call_action(core, NULL, slice_from_text("Action=ListQueueTags&QueueUrl=q"));
+    call_action(core, NULL,
+                slice_from_text("Action=GetQueueAttributes&QueueUrl=q&AttributeName.1=All"));
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -193,9 +240,13 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         send_raw(&core, rest);
         break;
     case MODE_ATTRIBUTES:
-        receive_with(&core, rest, data[0]);
+        if ((data[0] & 8) != 0)
+            use_policy(rest);
+        else
+            receive_with(&core, rest, data[0]);
         break;
     }
+    read_metadata(&core);
     core_fini(&core);
     return 0;
 }

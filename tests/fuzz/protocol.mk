@@ -24,7 +24,7 @@ tests_fuzz_fuzz_sns_LDADD = $(SNS_LIBS)
 tests_fuzz_fuzz_sns_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 check_PROGRAMS += tests/fuzz/fuzz-sqs
 tests_fuzz_fuzz_sqs_SOURCES = tests/fuzz/fuzz_sqs.c tests/fuzz/aws_signing.h tests/fuzz/fuzz.h tests/unit/protocol/sqs/core.c tests/unit/protocol/sqs/core.h
-tests_fuzz_fuzz_sqs_LDADD = $(SQS_LIBS)
+tests_fuzz_fuzz_sqs_LDADD = src/broker/libbroker.a $(SQS_LIBS)
 tests_fuzz_fuzz_sqs_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 tests_fuzz_fuzz_websocket_SOURCES = tests/fuzz/fuzz_websocket.c tests/fuzz/fuzz.h \
 	tests/unit/protocol/sockets.c tests/unit/protocol/sockets.h

@@ -3,6 +3,7 @@
 #include "client.h"
 
 #include "broker/access.h"
+#include "broker/metadata.h"
 #include "broker/operate.h"
 #include "queue/bulk.h"
 
@@ -73,6 +74,25 @@ rotate(struct sim_node *n, const struct known *m)
     }
 }
 
+/* Sets or removes a tag of a queue, to check that all nodes reach the same state. */
+static void
+change_tag(struct sim_node *n, const struct known *m)
+{
+    struct broker *b = replica_broker(n->replica);
+    const struct queue *q =
+        state_queue_by_name(replica_state(n->replica), slice_from_text("demo"));
+    char text[] = {(char)('a' + m->key % 5), (char)('a' + m->key / 5 % 26)};
+    struct bytes changes = {0};
+    struct bytes map = {0};
+    metadata_put_change(&changes, m->key % 3 == 0 ? METADATA_REMOVE : METADATA_SET,
+                        METADATA_TAG, slice_of(text, 1), slice_of(text, 2));
+    if (q != NULL && q->leader != NULL &&
+        broker_metadata_prepare(b, q, slice_of(changes.data, changes.size), &map) == 0)
+        (void)broker_metadata_store(b, q, slice_of(map.data, map.size));
+    bytes_fini(&changes);
+    bytes_fini(&map);
+}
+
 /* Creates, changes or deletes an access key, to check that all nodes reach the same
  * state. */
 static void
@@ -106,6 +126,7 @@ begin(struct sim *s, struct sim_client *c)
     if (!is_retry) {
         rotate(n, m);
         change_access(n, m);
+        change_tag(n, m);
     }
     enum status st = redrive(s, n, m, &x->batch);
     if (st == ST_AGAIN)

@@ -27,6 +27,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_publish_rate.c \
 	tests/unit/broker/test_paging.c \
 	tests/unit/broker/test_rpc.c \
+	tests/unit/broker/test_metadata.c \
 	tests/unit/broker/test_queues.c \
 	tests/unit/broker/test_receive.c \
 	tests/unit/broker/test_replay.c \

@@ -10,6 +10,7 @@
 #include "admin/commands/bulk.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/table.h"
+#include "admin/commands/tags.h"
 #include "admin/commands/task.h"
 #include "broker/message_history.h"
 #include "broker/scan.h"
@@ -288,6 +289,7 @@ handle_queue_inspect(struct command *command)
     struct report r = begin(command);
     put_source(&r);
     report_queue(&r, q);
+    command_put_metadata(&r.w, q);
     rank_tasks(&tasks, q, 0);
     put_tasks(command, &r.w, &tasks);
     json_array_begin(&r.w, "settings");
@@ -347,6 +349,7 @@ handle_topic_inspect(struct command *command)
         return;
     struct report r = begin(command);
     report_topic(&r, q);
+    command_put_metadata(&r.w, q);
     json_object_end(&r.w);
     command_done(command);
 }

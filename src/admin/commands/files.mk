@@ -25,5 +25,6 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/table.c src/admin/commands/table.h \
 	src/admin/commands/subscription.c \
 	src/admin/commands/subscription.h \
+	src/admin/commands/tags.c src/admin/commands/tags.h \
 	src/admin/commands/task.c src/admin/commands/task.h \
 	src/admin/commands/topic.c src/admin/commands/topic.h

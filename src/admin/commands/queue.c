@@ -4,6 +4,7 @@
 #include "admin/commands/settings.h"
 #include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
+#include "admin/commands/tags.h"
 #include "admin/commands/topic.h"
 #include "broker/dead_letters.h"
 #include "diagnostics/report.h"
@@ -136,6 +137,7 @@ command_reply_show(struct command *command,
     if (q->is_dedicated || q->subscription_count > 0)
         command_show_subscriptions(command, &w, q, only);
     put_settings(&w, command, q);
+    command_put_metadata(&w, q);
     json_object_end(&w);
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
         char value[COMMAND_SETTING_BYTES];
@@ -144,6 +146,7 @@ command_reply_show(struct command *command,
         if (command_has_setting(kind, id))
             bytes_printf(&command->text, "\n%-28s %s", setting_info(id)->name, value);
     }
+    command_describe_metadata(command, q);
     command_reply_query(command);
 }
 

@@ -8,6 +8,7 @@
 #include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
 #include "base/plural.h"
+#include "broker/metadata.h"
 #include "broker/topics.h"
 #include "rpc/error.h"
 
@@ -102,6 +103,16 @@ read_target(struct command *command, const char *name, uint64_t *ret_number)
         command_refuse(command, FAILURE_IS_TOPIC,
                        "dead-letter-queue: '%s' is a topic, but a queue is required",
                        name);
+        return false;
+    }
+    if (q != NULL &&
+        !broker_allows_dead_letters(q, slice_from_text(command->args[0]))) {
+        command_refuse(
+            command, FAILURE_REDRIVE_DENIED,
+            "dead-letter-queue: the RedriveAllowPolicy of '%s' does not allow "
+            "the source queue '%s'; change that attribute with the SQS action "
+            "SetQueueAttributes",
+            name, command->args[0]);
         return false;
     }
     *ret_number = q == NULL ? 0 : q->number;

@@ -25,6 +25,7 @@ main(void)
     srunner_add_suite(runner, suite_model());
     srunner_add_suite(runner, suite_paging());
     srunner_add_suite(runner, suite_corrupt());
+    srunner_add_suite(runner, suite_metadata());
     srunner_add_suite(runner, suite_queues());
     srunner_add_suite(runner, suite_admission());
     srunner_add_suite(runner, suite_storage_quota());

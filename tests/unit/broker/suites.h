@@ -27,6 +27,7 @@ Suite *suite_producer(void);
 Suite *suite_publish_rate(void);
 Suite *suite_paging(void);
 Suite *suite_rpc(void);
+Suite *suite_metadata(void);
 Suite *suite_queues(void);
 Suite *suite_admission(void);
 Suite *suite_storage_quota(void);

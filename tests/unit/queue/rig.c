@@ -364,6 +364,9 @@ rig_sample(enum record_type type)
         record.login.role = ROLE_ADMIN;
         record.login.login = sample_login("admin");
         record.login.keep_until_ms = 1796000000123u;
+    } else if (type == RECORD_METADATA_SET) {
+        static const char map[] = "\0\1\0\0\0P\2\0\0\0{}\1\1\0\0\0t\1\0\0\0v";
+        record.metadata = slice_of(map, sizeof map - 1);
     } else if (type == RECORD_SETTINGS_SET) {
         record.settings.count = 2;
         record.settings.items[0].id = SETTING_MAX_WS_MSG_LEN;

@@ -25,6 +25,7 @@ drop_queue(struct core_queue *q)
     drop_messages(q);
     mem_free(q->messages);
     mem_free(q->dedups);
+    bytes_fini(&q->metadata);
     memset(q, 0, sizeof *q);
 }
 
@@ -423,6 +424,20 @@ purge(struct core *core, struct core_queue *q, struct api_request *api_request)
     q->purged_ms = core->now_ms;
 }
 
+static void
+exchange_metadata(struct core_queue *q, struct api_request *api_request)
+{
+    struct reader r =
+        reader_of(slice_of(api_request->changes.data, api_request->changes.size));
+    struct metadata_entry entry;
+    enum metadata_change change;
+    while (metadata_next_change(&r, &change, &entry))
+        if (change != METADATA_REMOVE)
+            metadata_put(&q->metadata, &entry);
+    if (api_request->wants_metadata && q->metadata.size > 0)
+        api_request->metadata = blob_copy(slice_of(q->metadata.data, q->metadata.size));
+}
+
 bool
 core_reply(struct core *core, struct api_request *api_request)
 {
@@ -439,6 +454,8 @@ core_reply(struct core *core, struct api_request *api_request)
         api_request->code = FAILURE_NO_TARGET;
     if (api_request->code != 0)
         return true;
+    if (q != NULL)
+        exchange_metadata(q, api_request);
     switch (api_request->operation) {
     case API_SEND:
         for (unsigned i = 0; i < api_request->entries; i++)

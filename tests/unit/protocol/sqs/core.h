@@ -30,6 +30,8 @@ struct core_dedup {
 struct core_queue {
     char name[API_NAME_BYTES + 1]; /* "" if this slot is unused. */
     struct api_queue info;
+    /* Every metadata entry that a request has set, oldest first. Entries are never removed. */
+    struct bytes metadata;
     uint64_t purged_ms;
     size_t count;
     struct core_message *messages;

@@ -1,0 +1,21 @@
+// The tags of a queue or topic, and the SQS and SNS attributes that are stored without having an effect.
+import { h } from "./dom.js";
+import { section } from "./parts.js";
+
+export function tagList({ tags, attributes_without_effect: stored }) {
+  const item = ([name, value]) => h("li.setting.tag", h("span", name), h("b", value));
+  const entries = Object.entries(tags);
+  return [
+    entries.length > 0 && section("Tags", null, h("ul", entries.map(item))),
+    stored.length > 0 &&
+      section(
+        "Attributes without effect",
+        null,
+        h(
+          "p.soft",
+          `An AWS client has set ${stored.join(", ")}. `,
+          "Only access keys and passwords control access, and Holdfast does not encrypt stored messages.",
+        ),
+      ),
+  ];
+}
