@@ -196,7 +196,8 @@ use_policy(struct slice text)
         require(code == 0 || code == FAILURE_STATEMENT_EXISTS);
         require(policy_edit(code == 0 ? result : text, sid, none, &removed) == 0);
         require(removed.size == 0 ||
-                access_policy_check(slice_of(removed.data, removed.size)).fault == FAULT_NONE);
+                access_policy_check(slice_of(removed.data, removed.size)).fault ==
+                    FAULT_NONE);
     }
     bytes_fini(&added);
     bytes_fini(&removed);
@@ -210,8 +211,9 @@ read_metadata(struct core *core)
         return;
     call_action(core, "ListQueueTags", slice_from_text("{\"QueueUrl\":\"q\"}"));
     call_action(core, NULL, slice_from_text("Action=ListQueueTags&QueueUrl=q"));
-    call_action(core, NULL,
-                slice_from_text("Action=GetQueueAttributes&QueueUrl=q&AttributeName.1=All"));
+    call_action(
+        core, NULL,
+        slice_from_text("Action=GetQueueAttributes&QueueUrl=q&AttributeName.1=All"));
 }
 
 int

@@ -348,9 +348,9 @@ act_session(struct rig *rig, struct queue *q)
 static void
 act_admin(struct rig *rig, struct queue *q)
 {
-    static const enum record_type types[] = {RECORD_LOGIN_SET,    RECORD_SETTINGS_SET,
-                                             RECORD_STATS_ROW,    RECORD_USAGE_ROW,
-                                             RECORD_HISTORY_TRIM, RECORD_QUEUE_PAUSE, RECORD_METADATA_SET};
+    static const enum record_type types[] = {
+        RECORD_LOGIN_SET,    RECORD_SETTINGS_SET, RECORD_STATS_ROW,   RECORD_USAGE_ROW,
+        RECORD_HISTORY_TRIM, RECORD_QUEUE_PAUSE,  RECORD_METADATA_SET};
     struct record record = rig_sample(types[rig_random(rig, 7)]);
     record.queue = q->number;
     if (record.type == RECORD_METADATA_SET)

@@ -27,7 +27,7 @@ START_TEST(a_new_queue_has_the_services_defaults)
                  "{\"QueueUrl\":\"jobs\",\"AttributeNames\":[\"All\"]}"),
         "200 {\"Attributes\":{\"VisibilityTimeout\":\"30\",\"DelaySeconds\":\"0\","
         "\"MessageRetentionPeriod\":\"345600\",\"ReceiveMessageWaitTimeSeconds\":\"0\","
-        "\"MaximumMessageSize\":\"1048576\","
+        "\"MaximumMessageSize\":\"1048576\",\"SqsManagedSseEnabled\":\"true\","
         "\"QueueArn\":\"arn:aws:sqs:us-east-1:000000000000:jobs\","
         "\"ApproximateNumberOfMessages\":\"0\","
         "\"ApproximateNumberOfMessagesNotVisible\":\"0\","
@@ -43,40 +43,109 @@ START_TEST(a_new_queue_has_the_services_defaults)
 }
 END_TEST
 
-START_TEST(queue_attributes_are_checked)
+/* Returns the reply to a SetQueueAttributes request with one attribute, in the query protocol. */
+static const char *
+set_attribute(struct rig *r, const char *queue, const char *name, const char *value)
 {
-    static const char *const cases[][2] = {
-        {"\"VisibilityTimeout\":\"43201\"", "#InvalidAttributeValue"},
-        {"\"VisibilityTimeout\":\"\"", "#InvalidAttributeValue"},
-        {"\"DelaySeconds\":\"1.5\"", "#InvalidAttributeValue"},
-        {"\"DelaySeconds\":1", "#SerializationException"},
-        {"\"Nonsense\":\"1\"", "#InvalidAttributeName"},
-        {"\"QueueArn\":\"x\"", "#InvalidAttributeName"},
-        {"\"FifoQueue\":\"true\"", "#InvalidAttributeName"},
-        {"\"ContentBasedDeduplication\":\"true\"", "#InvalidAttributeName"},
-        {"\"RedrivePolicy\":\"{}\"", "#InvalidParameterValue"},
-        {"\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"a:none\\\","
-         "\\\"maxReceiveCount"
-         "\\\":3}\"",
-         "#InvalidParameterValue"},
-        {"\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"a:x.fifo\\\","
-         "\\\"maxReceiveCount"
-         "\\\":3}\"",
-         "#InvalidParameterValue"},
-        {"\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"a:dead\\\","
-         "\\\"maxReceiveCount"
-         "\\\":1001}\"",
-         "#InvalidParameterValue"},
+    char form[512];
+    snprintf(form, sizeof(form),
+             "Action=SetQueueAttributes&QueueUrl=%s&Attribute.1.Name=%s&Attribute.1."
+             "Value=%s",
+             queue, name, value);
+    return rig_form(r, form);
+}
+
+#define ARN              "\"arn:aws:sqs:r:1:"
+#define TARGET(queue)    "{\"deadLetterTargetArn\":" ARN queue "\","
+#define PERMISSION(word) "{\"redrivePermission\":\"" word "\""
+
+START_TEST(an_invalid_attribute_is_named_in_the_error)
+{
+    static const char *const name = "InvalidAttributeName",
+                             *const value = "InvalidAttributeValue",
+                             *const parameter = "InvalidParameterValue";
+    const char *const cases[][4] = {
+        {"jobs", "VisibilityTimeout", "43201", value},
+        {"jobs", "VisibilityTimeout", "", value},
+        {"jobs", "DelaySeconds", "1.5", value},
+        {"jobs", "Nonsense", "1", name},
+        {"jobs", "QueueArn", "x", name},
+        {"jobs", "FifoQueue", "false", name},
+        {"jobs", "ContentBasedDeduplication", "true", name},
+        {"jobs", "DeduplicationScope", "queue", name},
+        {"jobs", "FifoThroughputLimit", "perQueue", name},
+        {"j.fifo", "FifoQueue", "false", value},
+        {"j.fifo", "ContentBasedDeduplication", "yes", value},
+        {"j.fifo", "DeduplicationScope", "QUEUE", value},
+        {"j.fifo", "FifoThroughputLimit", "", value},
+        {"jobs", "KmsMasterKeyId", "%ff", value},
+        {"jobs", "KmsDataKeyReusePeriodSeconds", "59", value},
+        {"jobs", "Policy", "[]", value},
+        {"jobs", "Policy", "{\"Statement\":[1]}", value},
+        {"jobs", "Policy", "{}}", value},
+        {"jobs", "RedrivePolicy", "{", value},
+        {"jobs", "RedrivePolicy", "{\"maxReceiveCount\":3}", parameter},
+        {"jobs", "RedrivePolicy",
+         "{\"deadLetterTargetArn\":\"dead\",\"maxReceiveCount\":3}", parameter},
+        {"jobs", "RedrivePolicy", TARGET("none") "\"maxReceiveCount\":3}", parameter},
+        {"jobs", "RedrivePolicy", TARGET("j.fifo") "\"maxReceiveCount\":3}", parameter},
+        {"jobs", "RedrivePolicy", TARGET("dead") "\"maxReceiveCount\":1001}",
+         parameter},
+        {"jobs", "RedrivePolicy", TARGET("dead") "\"maxReceiveCount\":3,\"more\":1}",
+         parameter},
+        {"dead", "RedriveAllowPolicy", PERMISSION("some") "}", value},
+        {"dead", "RedriveAllowPolicy", PERMISSION("byQueue") "}", value},
+        {"dead", "RedriveAllowPolicy",
+         PERMISSION("byQueue") ",\"sourceQueueArns\":[\"jobs\"]}", value},
+        {"dead", "RedriveAllowPolicy",
+         PERMISSION("denyAll") ",\"sourceQueueArns\":[" ARN "jobs\"]}", value},
     };
     struct rig r;
-    char body[512];
     rig_init(&r);
     create(&r, "jobs", "");
     create(&r, "dead", "");
+    create(&r, "j.fifo", "\"FifoQueue\":\"True\"");
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
-        snprintf(body, sizeof(body), "{\"QueueUrl\":\"jobs\",\"Attributes\":{%s}}",
-                 cases[i][0]);
-        assert_has(rig_json(&r, "SetQueueAttributes", body), cases[i][1]);
+        const char *reply = set_attribute(&r, cases[i][0], cases[i][1], cases[i][2]);
+        assert_has(reply, cases[i][3]);
+        assert_has(reply, cases[i][1]);
+    }
+    assert_has(set_attribute(&r, "j.fifo", "FifoQueue", "TRUE"), "200 ");
+    assert_has(rig_json(&r, "SetQueueAttributes",
+                        "{\"QueueUrl\":\"jobs\",\"Attributes\":{\"DelaySeconds\":1}}"),
+               "#SerializationException");
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(invalid_tags_permissions_and_tokens_are_rejected)
+{
+    static const char *const cases[][2] = {
+        {"TagQueue", "MissingParameter"},
+        {"TagQueue&Tag.1.Value=v", "name must have 1 to 128"},
+        {"TagQueue&Tag.1.Key=k&Tag.1.Value=%1b", "control characters"},
+        {"TagQueue&Tag.1.Key=aws:k", "aws: is reserved"},
+        {"UntagQueue", "TagKeys"},
+        {"RemovePermission", "Label is missing"},
+        {"RemovePermission&Label=%22", "parameter Label"},
+        {"AddPermission&Label=l&AWSAccountId.1=111111111111", "Actions is missing"},
+        {"AddPermission&Label=l&ActionName.1=*", "AWSAccountIds"},
+        {"AddPermission&Label=l&ActionName.1=*&AWSAccountId.1=1", "12 digits"},
+        {"AddPermission&Label=l&ActionName.1=AddPermission", "parameter ActionName"},
+        {"ListDeadLetterSourceQueues&NextToken=jobs", "NextToken"},
+        {"SetQueueAttributes&Attribute.1.Name=KmsMasterKeyId&Attribute.1.Value=k"
+         "&Attribute.2.Name=SqsManagedSseEnabled&Attribute.2.Value=true",
+         "InvalidAttributeName"},
+    };
+    struct rig r;
+    char form[256];
+    rig_init(&r);
+    create(&r, "jobs", "");
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        snprintf(form, sizeof(form), "QueueUrl=jobs&Action=%s", cases[i][0]);
+        const char *reply = rig_form(&r, form);
+        assert_has(reply, "400 ");
+        assert_has(reply, cases[i][1]);
     }
     rig_fini(&r);
 }
@@ -85,7 +154,7 @@ END_TEST
 START_TEST(redrive_policy_sets_the_dead_letter_queue)
 {
     static const char policy[] =
-        "\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"arn:x:"
+        "\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"arn:aws:sqs:r:1:"
         "dead\\\",\\\"maxReceiveCount\\\":\\\"7\\\"}\"";
     struct rig r;
     rig_init(&r);
@@ -122,12 +191,11 @@ START_TEST(queues_are_listed_by_pages)
         rig_json(&r, "ListQueues", "{\"QueueNamePrefix\":\"j\",\"MaxResults\":2}");
     assert_has(reply,
                "/jobs\",\"http://localhost:8100/000000000000/jobs2\"],\"NextToken\":"
-               "\"jobs2\"}");
-    assert_has(
-        rig_json(
-            &r, "ListQueues",
-            "{\"QueueNamePrefix\":\"j\",\"MaxResults\":2,\"NextToken\":\"jobs2\"}"),
-        "[\"http://localhost:8100/000000000000/june\"]}");
+               "\"after.jobs2\"}");
+    assert_has(rig_json(&r, "ListQueues",
+                        "{\"QueueNamePrefix\":\"j\",\"MaxResults\":2,\"NextToken\":"
+                        "\"after.jobs2\"}"),
+               "[\"http://localhost:8100/000000000000/june\"]}");
     r.id = "few";
     r.secret = "secret2";
     ck_assert_ptr_null(strstr(rig_json(&r, "ListQueues", "{}"), "/a\""));
@@ -149,6 +217,11 @@ START_TEST(access_key_permissions_are_enforced)
         {"GetQueueUrl", "{\"QueueName\":\"other\"}", "403"},
         {"ReceiveMessage", "{\"QueueUrl\":\"jobs\"}", "403"},
         {"PurgeQueue", "{\"QueueUrl\":\"jobs\"}", "403"},
+        {"ListQueueTags", "{\"QueueUrl\":\"jobs\"}", "200"},
+        {"TagQueue", "{\"QueueUrl\":\"jobs\"}", "403"},
+        {"UntagQueue", "{\"QueueUrl\":\"jobs\"}", "403"},
+        {"AddPermission", "{\"QueueUrl\":\"jobs\"}", "403"},
+        {"RemovePermission", "{\"QueueUrl\":\"jobs\"}", "403"},
         {"CreateQueue", "{\"QueueName\":\"jobs\"}", "403"},
         {"StartMessageMoveTask", "{\"SourceArn\":\"jobs\"}", "403"},
     };
@@ -195,9 +268,10 @@ START_TEST(move_task_can_be_started_listed_and_cancelled)
                "400 {\"__type\":\"com.amazonaws.sqs#InvalidParameterValueException\"");
     assert_has(rig_json(&r, "StartMessageMoveTask", "{\"SourceArn\":\"a:none\"}"),
                "404 {\"__type\":\"com.amazonaws.sqs#ResourceNotFoundException\"");
-    create(&r, "jobs",
-           "\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"a:dead\\\","
-           "\\\"maxReceiveCount\\\":1}\"");
+    create(
+        &r, "jobs",
+        "\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"arn:aws:sqs:r:1:dead\\\","
+        "\\\"maxReceiveCount\\\":1}\"");
     ck_assert_str_eq(rig_json(&r, "ListMessageMoveTasks", "{\"SourceArn\":\"a:dead\"}"),
                      "200 {}");
     const char *started = rig_json(&r, "StartMessageMoveTask",
@@ -229,7 +303,8 @@ Suite *
 suite_queues(void)
 {
     const TTest *const tests[] = {a_new_queue_has_the_services_defaults,
-                                  queue_attributes_are_checked,
+                                  an_invalid_attribute_is_named_in_the_error,
+                                  invalid_tags_permissions_and_tokens_are_rejected,
                                   redrive_policy_sets_the_dead_letter_queue,
                                   queues_are_listed_by_pages,
                                   access_key_permissions_are_enforced,
