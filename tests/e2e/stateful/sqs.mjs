@@ -58,6 +58,9 @@ function sqsAttributes(random, pools) {
     ReceiveMessageWaitTimeSeconds: number(0, 20),
     MaximumMessageSize: number(1024, 1048576),
     ContentBasedDeduplication: () => random.text("true", "false"),
+    Policy: () => random.text("", '{"Statement":{"Sid":"a"}}'),
+    RedriveAllowPolicy: () => random.text("", '{"redrivePermission":"denyAll"}'),
+    KmsMasterKeyId: () => random.text("", "alias/key"),
     RedrivePolicy: () => (random.chance(0.2) ? "" : toJson({ deadLetterTargetArn: arn(pools.name(random, "queue")), maxReceiveCount: random.number(1, 1000) })),
   }, 0.25);
 }
@@ -101,6 +104,11 @@ function sqsActions(fuzzer) {
     action("GetQueueUrl", 0.3, "any", (random, queue) => ({ QueueName: queue })),
     action("ListQueues", 0.3, "any", page),
     action("ListDeadLetterSourceQueues", 0.3, "source", page),
+    action("TagQueue", 0.3, "any", (random) => ({ Tags: { [random.text("a", "b")]: random.text("value") } })),
+    action("UntagQueue", 0.2, "any", (random) => ({ TagKeys: [random.text("a", "b")] })),
+    action("ListQueueTags", 0.2, "any"),
+    action("AddPermission", 0.3, "any", (random) => ({ Label: random.text("a", "b"), AWSAccountIds: ["111111111111"], Actions: [random.text("*")] })),
+    action("RemovePermission", 0.2, "any", (random) => ({ Label: random.text("a", "b") })),
     action("PurgeQueue", 0.3, "source"),
     action("DeleteQueue", 0.15, "any"),
     action("StartMessageMoveTask", 1.5, "source", (random, queue) => ({

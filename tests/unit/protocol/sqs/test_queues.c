@@ -78,7 +78,7 @@ START_TEST(an_invalid_attribute_is_named_in_the_error)
         {"j.fifo", "ContentBasedDeduplication", "yes", value},
         {"j.fifo", "DeduplicationScope", "QUEUE", value},
         {"j.fifo", "FifoThroughputLimit", "", value},
-        {"jobs", "KmsMasterKeyId", "%ff", value},
+        {"jobs", "KmsMasterKeyId", "%0a", value},
         {"jobs", "KmsDataKeyReusePeriodSeconds", "59", value},
         {"jobs", "Policy", "[]", value},
         {"jobs", "Policy", "{\"Statement\":[1]}", value},

@@ -36,7 +36,7 @@ START_TEST(malformed_requests_are_refused)
     mem_free(deep);
     assert_has(rig_json(&r, "AddPermission", "{}"), "#InvalidAction");
     assert_has(rig_json(&r, "", "{}"), "#InvalidAction");
-    assert_has(rig_form(&r, "Action=TagQueue"), "<Code>InvalidAction</Code>");
+    assert_has(rig_form(&r, "Action=PaintQueue"), "<Code>InvalidAction</Code>");
     assert_has(rig_form(&r, ""), "<Code>InvalidAction</Code>");
     assert_has(rig_form(&r, "Action=ListQueues&QueueNamePrefix=%ff"),
                "<Code>InvalidParameterValue");
