@@ -42,6 +42,10 @@ test("tags are shared by both protocols and holdfastctl", async () => {
   await ok("CreateQueue", { QueueName: QueueUrl, tags: { 'a "b"': "<é>", stage: "test" } });
   await query("Action=TagQueue&QueueUrl=tagged&Tag.1.Key=stage&Tag.1.Value=live&Tag.2.Key=gone&Tag.2.Value=");
   await query("Action=UntagQueue&QueueUrl=tagged&TagKey.1=gone&TagKey.2=absent");
+  assert.deepEqual(elements(await query("Action=ListQueueTags&QueueUrl=tagged"), "Value"), ["&lt;é&gt;", "live"]);
+  await query("Action=TagQueue&QueueUrl=tagged&Tag.Key=single&Tag.Value=1");
+  assert.equal((await ok("ListQueueTags", { QueueUrl })).Tags.single, "1");
+  await query("Action=UntagQueue&QueueUrl=tagged&TagKey=single");
   assert.deepEqual(cluster.ctl(1, "queue", "tag", "tagged", "sum=1=1").tags, { 'a "b"': "<é>", stage: "live", sum: "1=1" });
   cluster.ctl(1, "queue", "untag", "tagged", "stage");
   assert.deepEqual(await ok("ListQueueTags", { QueueUrl }), { Tags: { 'a "b"': "<é>", sum: "1=1" } });
@@ -95,6 +99,9 @@ test("RedrivePolicy comes back as it was written, until an operator changes the 
   assert.deepEqual(await attributes("work", "RedrivePolicy"), { RedrivePolicy });
   cluster.ctl(1, "queue", "set", "work", "max-deliveries=5");
   assert.deepEqual(await attributes("work", "RedrivePolicy"), { RedrivePolicy: `{"deadLetterTargetArn":"${arn("dead")}","maxReceiveCount":5}` });
+  await set("dead", { RedrivePolicy });
+  assert.deepEqual(await attributes("dead", "RedrivePolicy"), { RedrivePolicy });
+  assert.equal(cluster.ctl(1, "queue", "show", "dead").settings["max-deliveries"], 0);
   await set("dead", { RedriveAllowPolicy: '{"redrivePermission":"denyAll"}' });
   await fails("CreateQueue", { QueueName: "late", Attributes: { RedrivePolicy } }, /InvalidParameterValue.*RedriveAllowPolicy/);
   assert.throws(() => cluster.ctl(1, "queue", "create", "late", "dead-letter-queue=dead"), ({ stdout }) => stdout.includes("RedriveAllowPolicy"));

@@ -17,13 +17,13 @@ static const char *const without_effect[] = {METADATA_POLICY, "KmsMasterKeyId",
                                              "SqsManagedSseEnabled"};
 #define WITHOUT_EFFECT_COUNT (sizeof without_effect / sizeof without_effect[0])
 
-/* Returns false for the attributes that are private to a protocol, whose names begin with a
- * lower-case letter, and for RedrivePolicy, which the queue's settings already show. */
+/* Returns false for the attributes that are private to a protocol, which are empty or have a
+ * name with a lower-case first letter, and for RedrivePolicy, which the queue's settings already show. */
 static bool
 is_shown(const struct metadata_entry *entry)
 {
     return entry->kind == METADATA_TAG ||
-           (entry->name.data[0] < 'a' &&
+           (entry->name.data[0] < 'a' && entry->value.size > 0 &&
             !slice_equal(entry->name, slice_from_text("RedrivePolicy")));
 }
 

@@ -147,8 +147,7 @@ fault_of_code(uint16_t code)
         return sqs_refuse(FAULT_OVER_LIMIT, NULL);
     case FAILURE_NO_TARGET:
         return sqs_refuse(FAULT_PARAMETER,
-                          "The dead letter queue in RedrivePolicy does not exist, or "
-                          "is the source queue itself.");
+                          "The dead letter queue in RedrivePolicy does not exist.");
     case FAILURE_THROUGHPUT_LIMIT:
         return sqs_refuse(FAULT_ATTRIBUTE_VALUE, failure_text(code));
     case FAILURE_NO_LEASE:

@@ -59,7 +59,7 @@ put_attribute(struct sqs_attribute *a, struct slice part, struct slice value)
 }
 
 /* Stores an element of a list or map. rest is the index, followed by a field name for a
- * map. */
+ * map. The index of a single element may be omitted, as in "Tag.Key". */
 static void
 put_numbered(struct sqs_input *in,
              struct sqs_entry *e,
@@ -67,9 +67,10 @@ put_numbered(struct sqs_input *in,
              struct slice rest,
              struct slice value)
 {
-    uint64_t number;
-    if (!form_read_index(form_next_part(&rest), &number))
-        return;
+    uint64_t number = 0;
+    struct slice field = rest;
+    if (form_read_index(form_next_part(&field), &number))
+        rest = field;
     void *to = member_address(m, in, e);
     if (m->kind == MEMBER_NAMES)
         input_add_name(to, value);
@@ -97,9 +98,11 @@ put_item(struct sqs_input *in, struct slice name, struct slice value)
         header = form_next_part(&name);
     }
     const struct member *m = member_find(header, name.size > 0);
+    if (m == NULL) /* Clients also send "Tags.1.Key" and "TagKey". */
+        m = member_find(header, name.size == 0);
     if (m == NULL || e == NULL || (is_of_batch && !m->is_of_entry))
         return;
-    if (name.size > 0)
+    if (name.size > 0 || m->kind == MEMBER_NAMES)
         put_numbered(in, e, m, name, value);
     else
         put_value(in, e, m, value);

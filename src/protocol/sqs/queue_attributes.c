@@ -174,7 +174,11 @@ set_redrive_policy(struct request_state *a,
         text.size == 0 ? sqs_no_error() : redrive_policy_parse(text, &policy);
     if (error.fault != FAULT_NONE)
         return error;
-    struct slice target = policy.queue;
+    /* SQS lets an existing queue be its own dead-letter queue. Its messages are then delivered
+     * indefinitely, as if it had no policy. */
+    bool is_own =
+        api_request->operation == API_QUEUE_SET && slice_equal(policy.queue, a->queue);
+    struct slice target = is_own ? slice_of(NULL, 0) : policy.queue;
     if (target.size > 0 && sqs_is_fifo(target) != a->is_fifo)
         return sqs_refuse(FAULT_PARAMETER,
                           "The dead letter queue in RedrivePolicy must have the same "
@@ -188,14 +192,13 @@ set_redrive_policy(struct request_state *a,
     api_request->settings[api_request->setting_count++] = (struct api_setting){
         .id = SETTING_EXHAUST_ON,
         .is_default = true,
-        .value = text.size == 0 ? EXHAUST_ON_FAILURE : EXHAUST_ON_DELIVERY};
+        .value = target.size == 0 ? EXHAUST_ON_FAILURE : EXHAUST_ON_DELIVERY};
     api_request->target_size = (uint8_t)target.size;
     if (target.size > 0)
         memcpy(api_request->target, target.data, target.size);
-    add_setting(api_request, SETTING_MAX_DELIVERIES, policy.max_receives);
-    /* SQS returns a quoted count as a number, so such a text is of no use later. */
+    add_setting(api_request, SETTING_MAX_DELIVERIES, is_own ? 0 : policy.max_receives);
     add_implied(api_request, REDRIVE_POLICY,
-                target.size == 0 || policy.is_count_quoted ? slice_of(NULL, 0) : text);
+                policy.queue.size == 0 ? policy.queue : text);
     return sqs_no_error();
 }
 
@@ -392,10 +395,18 @@ put_redrive_policy(struct response_state *b,
     struct slice target = slice_from_text(info->dead_letter_queue);
     uint64_t max_receives = info->settings[SETTING_MAX_DELIVERIES];
     struct redrive_policy policy;
+    bool has_text =
+        stored.size > 0 && redrive_policy_parse(stored, &policy).fault == FAULT_NONE;
+    if (has_text && target.size == 0 && max_receives == 0 &&
+        slice_equal(policy.queue, b->queue)) {
+        target = policy.queue;
+        max_receives = policy.max_receives;
+    }
     if (target.size == 0 || max_receives == 0)
         return;
-    if (stored.size > 0 && redrive_policy_parse(stored, &policy).fault == FAULT_NONE &&
-        slice_equal(policy.queue, target) && policy.max_receives == max_receives) {
+    /* SQS returns a quoted count as a number. */
+    if (has_text && !policy.is_count_quoted && slice_equal(policy.queue, target) &&
+        policy.max_receives == max_receives) {
         output_pair(&b->out, "Attribute", REDRIVE_POLICY, stored);
         return;
     }

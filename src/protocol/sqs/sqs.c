@@ -364,14 +364,17 @@ check_queue(struct request_state *a)
     a->is_fifo = sqs_is_fifo(a->queue);
     if (parameter == IN_NOTHING)
         return sqs_no_error();
+    if (a->in->action == SQS_CREATE_QUEUE && a->queue.data != NULL &&
+        (a->queue.size == 0 || a->queue.size > API_NAME_BYTES))
+        return sqs_refuse(FAULT_PARAMETER, "QueueName must have 1 to 80 characters.");
     if (a->queue.size == 0)
         return parameter == IN_TASK
                    ? sqs_refuse(FAULT_PARAMETER, "The TaskHandle is not valid.")
-                   : sqs_refuse(FAULT_MISSING, "The request does not name a queue.");
+                   : sqs_missing(parameter == IN_URL    ? "QueueUrl"
+                                 : parameter == IN_NAME ? "QueueName"
+                                                        : "SourceArn");
     if (a->queue.size > API_NAME_BYTES)
-        return sqs_refuse(a->in->action == SQS_CREATE_QUEUE ? FAULT_PARAMETER
-                          : parameter == IN_SOURCE          ? FAULT_NO_RESOURCE
-                                                            : FAULT_NO_QUEUE,
+        return sqs_refuse(parameter == IN_SOURCE ? FAULT_NO_RESOURCE : FAULT_NO_QUEUE,
                           NULL);
     if (!access_check(a->signer.key, a->queue, actions[a->in->action].permissions,
                       &a->verdict))

@@ -34,7 +34,7 @@ START_TEST(malformed_requests_are_refused)
     char *deep = repeat("{\"a\":", 10000);
     assert_has(rig_json(&r, "ListQueues", deep), "#SerializationException");
     mem_free(deep);
-    assert_has(rig_json(&r, "AddPermission", "{}"), "#InvalidAction");
+    assert_has(rig_json(&r, "PaintQueue", "{}"), "#InvalidAction");
     assert_has(rig_json(&r, "", "{}"), "#InvalidAction");
     assert_has(rig_form(&r, "Action=PaintQueue"), "<Code>InvalidAction</Code>");
     assert_has(rig_form(&r, ""), "<Code>InvalidAction</Code>");
@@ -77,7 +77,8 @@ START_TEST(excess_attributes_entries_and_parameters_are_refused)
         bytes_printf(&body, "%s\"a%d\":{\"DataType\":\"String\",\"StringValue\":\"x\"}",
                      i == 0 ? "" : ",", i);
     bytes_put_text(&body, "}}");
-    assert_has(rig_json(&r, "SendMessage", text_of(&body)), "at most 10 MessageAttributes");
+    assert_has(rig_json(&r, "SendMessage", text_of(&body)),
+               "at most 10 MessageAttributes");
     bytes_clear(&body);
     bytes_put_text(&body, "Action=SendMessageBatch&QueueUrl=jobs");
     for (int i = 0; i < 1000; i++)
