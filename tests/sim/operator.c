@@ -221,7 +221,10 @@ advance(struct sim *s)
     (void)snprintf(address, sizeof address, "node-%u:1", w->node);
     struct rlog *r = replica_rlog(leader->replica);
     rlog_get_status(r, &log);
-    change.is_needed = storage_needs(leader->replica, w->node);
+    /* As in 'cluster add', an addition is complete only when the new node has the backlog files too. */
+    change.is_needed =
+        w->is_removal ? storage_needs(leader->replica, w->node)
+                      : storage_find_lack(leader->replica, STORE_BACKLOG, 0).node != 0;
     uint64_t index = rlog_newest_members(r, &now);
     enum rlog_change_state state = rlog_change_next(&log, &now, index, &change, &next);
     if (state == RLOG_CHANGE_DONE)
