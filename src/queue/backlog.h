@@ -271,8 +271,11 @@ backlog_page_out(struct state *s, struct queue *q, struct record_page_out *page)
 /* Makes the stored messages of a PAGE_IN record resident, and calls resident_cb for each of
  * them. resident_cb may be NULL, and it must not change the state.
  *
- * A message whose body is corrupt gets is_damaged. If the queue already has a resident
- * message with the same id, which only a replay can cause, the stored copy is discarded. */
+ * A message whose body is corrupt gets is_damaged.
+ *
+ * The queue can already have a resident copy of a topic message with the same id. If the two copies are dead letters of
+ * different queues, the stored copy gets a new id, so that a redrive can return one copy to each queue. Otherwise the
+ * message was read from the archive a second time, and the stored copy is discarded. */
 void backlog_page_in(struct state *s,
                      struct queue *q,
                      const struct record_page_in *page,

@@ -9,6 +9,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "queue/backlog_internal.h"
+#include "queue/envelope.h"
 #include "queue/move.h"
 #include "queue/undo_records.h"
 
@@ -484,6 +485,21 @@ make_resident(struct state *s, struct queue *q, const struct stored_message *sto
     return m;
 }
 
+/* Makes the id of a stored message unique among the resident messages of q. Returns false if the message is a duplicate
+ * and must be discarded. The loop ends because every attempt tries another id. */
+static bool
+claim_id(const struct queue *q, struct message *stored)
+{
+    const struct message *resident = queue_message(q, &stored->id);
+    if (resident != NULL &&
+        resident->delivery.source_queue == stored->delivery.source_queue)
+        return false;
+    uint8_t *random_bits = stored->id.b + SUBSCRIPTION_MASK_AT;
+    while (queue_message(q, &stored->id) != NULL)
+        put_u32(random_bits, get_u32(random_bits) + 1);
+    return true;
+}
+
 void
 backlog_page_in(struct state *s,
                 struct queue *q,
@@ -498,7 +514,7 @@ backlog_page_in(struct state *s,
     assert(fault == NULL && "the PAGE_IN record does not match its segment");
     install(s, q, &update);
     while (stored_message_next(&rest, page->segment, &stored) == ST_OK) {
-        if (queue_message(q, &stored.message.id) != NULL)
+        if (!claim_id(q, &stored.message))
             continue;
         struct message *m = make_resident(s, q, &stored);
         if (resident_cb != NULL)

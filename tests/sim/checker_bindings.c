@@ -135,6 +135,18 @@ bound_confirmed(struct sim *s, uint32_t number, const struct uuid *id)
     find_publish(s, number, id)->is_committed = true;
 }
 
+/* Returns the id with which the queue received its copy. A native copy can get a new id in BOUND_DEAD, if the copy of another queue
+ * is there too (queue/backlog.h). */
+static const struct uuid *
+original_id(const struct bound_publish *p,
+            enum bound_queue queue,
+            const struct api_message *m)
+{
+    bool may_be_changed =
+        queue <= BOUND_SMALL && p->topic != 0 && m->fields.form == FORM_NATIVE;
+    return may_be_changed ? &p->id : &m->handle.id;
+}
+
 static void
 check_form(struct sim *s,
            const struct bound_publish *p,
@@ -143,7 +155,7 @@ check_form(struct sim *s,
 {
     enum delivery_form form = m->fields.form;
     struct envelope envelope = envelope_of(m->body, &m->fields);
-    bool keeps_id = uuid_compare(&m->handle.id, &p->id) == 0;
+    bool keeps_id = uuid_compare(original_id(p, queue, m), &p->id) == 0;
     bool is_valid =
         (p->copies[queue].forms & 1u << form) != 0 && envelope.sequence == p->sequence;
     if (p->topic != 0)
@@ -194,14 +206,14 @@ bound_seen(struct sim *s, enum bound_queue queue, const struct api_message *m)
         check_order(s, p);
     struct bound_copy *copy = copies->seen;
     while (copy < copies->seen + copies->count &&
-           uuid_compare(&copy->id, &m->handle.id) != 0)
+           uuid_compare(&copy->id, original_id(p, queue, m)) != 0)
         copy++;
     if (copy == copies->seen + copies->owed || copy->is_deleted)
         sim_violation(s, "binding-once: %s gets n%u too often", bound_name(queue),
                       p->number);
     if (copy == copies->seen + copies->count)
         copies->count++;
-    copy->id = m->handle.id;
+    copy->id = *original_id(p, queue, m);
     return copy;
 }
 

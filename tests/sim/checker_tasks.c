@@ -66,6 +66,13 @@ __wrap_message_redrive(struct state *s,
             message_remove(s, m);
         return;
     }
+    if (to != m->queue && queue_message(to, &m->id) != NULL) {
+        /* The queue has read this topic message from the archive again, so the two copies are merged. */
+        if (m->fields.envelope_size == 0)
+            sim_violation(checker_world(), "one-queue: a message is in both queues");
+        __real_message_redrive(s, m, to, order, now_ms);
+        return;
+    }
     /* The moved message must be last in its new queue. This is checked only on the
      * leader, which has an undo log, because a follower's next_order can be higher
      * after a rollback. */

@@ -274,6 +274,29 @@ START_TEST(a_paged_out_copy_of_a_resident_message_is_discarded)
 }
 END_TEST
 
+START_TEST(a_paged_out_dead_letter_with_the_id_of_another_queues_copy_is_kept)
+{
+    struct queue *q = make_queue("q", KEY_MODE_NONE);
+    struct uuid id = rig_id(&rig);
+    struct message *m = publish(q, id, "", 8, 0);
+    uint64_t segment = rig_page_out(&rig, &m, 1, false)->id;
+    struct queue *source = make_queue("source", KEY_MODE_NONE);
+    struct record set = {.type = RECORD_SETTINGS_SET, .queue = source->number};
+    set.settings = (struct record_settings_set){
+        2, {{SETTING_DEAD_LETTER_QUEUE, q->number}, {SETTING_MAX_DELIVERIES, 1}}};
+    rig_apply(&rig, &set);
+    m = publish(source, id, "", 8, 0);
+    lease(source, &id);
+    settle(source, &id, false, 0);
+    commit();
+    rig_page_in(&rig, backlog_find(q, segment), 1, 1);
+    ck_assert_uint_eq(q->messages.count, 2);
+    ck_assert_ptr_eq(queue_message(q, &id), m);
+    commit();
+    rig_check(rig.b);
+}
+END_TEST
+
 START_TEST(a_record_that_does_not_match_its_segment_is_recognized)
 {
     struct queue *q = make_queue("q", KEY_MODE_NONE);
@@ -455,6 +478,8 @@ suite_backlog(void)
     tcase_add_test(tc, a_log_with_a_corrupt_body_can_be_replayed_through_a_page_out);
     tcase_add_test(tc, a_corrupt_body_in_a_page_in_marks_only_that_message);
     tcase_add_test(tc, a_paged_out_copy_of_a_resident_message_is_discarded);
+    tcase_add_test(tc,
+                   a_paged_out_dead_letter_with_the_id_of_another_queues_copy_is_kept);
     tcase_add_test(tc, a_record_that_does_not_match_its_segment_is_recognized);
     tcase_add_test(tc, delayed_messages_are_counted_from_samples);
     tcase_add_loop_test(tc, paging_keeps_the_order_without_keys_and_within_each_key, 0,
