@@ -252,6 +252,10 @@ list(const struct broker *b,
 {
     uint32_t left = API_TOPIC_PAGE;
     if (request->queue_size > 0) {
+        /* Without this check, the reply would tell any client whether the topic exists. */
+        if (!allows(b, request, slice_of(request->queue, request->queue_size),
+                    ACCESS_ANY))
+            return FAILURE_DENIED;
         if (topic == NULL)
             return FAILURE_NO_TOPIC;
         list_topic(b, topic, after->queue, &left, request);

@@ -165,7 +165,7 @@ broker_metadata_differs(const struct queue *q,
         has_tags |= ret_entry->kind == METADATA_TAG;
     }
     r = reader_of(map);
-    while (has_tags && metadata_next(&r, ret_entry))
+    while (has_tags && q->topic == NULL && metadata_next(&r, ret_entry))
         if (ret_entry->kind == METADATA_TAG && !names_tag(changes, ret_entry->name))
             return true;
     return false;

@@ -36,7 +36,7 @@ broker_metadata_store(struct broker *b, const struct queue *q, struct slice map)
 /* Compares the metadata of an existing queue with the changes of a request to create that queue.
  * Returns true if they differ, and stores the first differing entry, which borrows from
  * `changes` or from q, in *ret_entry. Only the attributes that the changes name are compared. If
- * the changes contain any tag, they must contain exactly the queue's tags. */
+ * the changes contain any tag, they must contain exactly the queue's tags, as in SQS. A topic may have further tags, as in SNS. */
 bool broker_metadata_differs(const struct queue *q,
                              struct slice changes,
                              struct metadata_entry *ret_entry);

@@ -99,6 +99,9 @@ test("a topic keeps its attributes, tags and policy, and a rejected change has n
   assert.deepEqual(await attributesOf("GetTopicAttributes", { TopicArn }), kept);
 
   await sns("TagResource", { ResourceArn: TopicArn, ...tags({ a: "1", b: "2" }) });
+  const create = (map) => ["CreateTopic", { Name: "kept.fifo", ...attributes({ FifoTopic: "true" }), ...tags(map) }];
+  await sns(...create({ a: "1" }));
+  await refused("400 InvalidParameter", /different tags/, ...create({ a: "2" }));
   await sns("UntagResource", { ResourceArn: TopicArn, "TagKeys.member.1": "a" });
   await refused("400 TagLimitExceeded", /50/, "TagResource", { ResourceArn: TopicArn, ...tags(Object.fromEntries(Array.from({ length: 50 }, (_, i) => [i, ""]))) });
   assert.deepEqual(texts(await sns("ListTagsForResource", { ResourceArn: TopicArn }), "Key"), ["b"]);
@@ -145,6 +148,8 @@ test("consumers of every protocol receive the same notification", async () => {
 test("changes to a subscription apply to later messages, and survive a failover", async () => {
   await createTopic("changing");
   await createQueue("changing");
+  await refused("400 InvalidParameter", /email.* is not supported/, "Subscribe", { ...subscription("changing", "changing"), Protocol: "email" });
+  await refused("404 NotFound", /Topic/, "Subscribe", { ...subscription("missing", "changing"), Protocol: "email" });
   const policy = '{"a": {"b": [1]}}';
   const arn = await subscribe("changing", "changing", { RawMessageDelivery: "true" });
   await refused("400 InvalidParameter", /nested/, ...change(arn, "FilterPolicy", policy));
@@ -239,6 +244,7 @@ test("subscribing needs permission on both ends, and unsubscribing on one", asyn
   await denied(...change(SubscriptionArn, "RedrivePolicy", JSON.stringify(RedrivePolicy)), both);
   await denied("GetSubscriptionAttributes", { SubscriptionArn }, neither);
   await denied("Unsubscribe", { SubscriptionArn }, neither);
+  await denied("ListSubscriptionsByTopic", { TopicArn: topicArn("guarded") }, neither);
   assert.deepEqual(texts(await sns("ListSubscriptions", {}, neither), "Endpoint"), []);
   await sns("Unsubscribe", { SubscriptionArn }, queueOnly);
   assert.equal((await attributesOf("GetTopicAttributes", { TopicArn: topicArn("guarded") })).SubscriptionsConfirmed, "0");

@@ -100,7 +100,7 @@ notification_put(struct bytes *out,
                slice_of(id, sizeof id), "\"");
     if (is_fifo)
         bytes_printf(out, ",\"SequenceNumber\":\"%020" PRIu64 "\"",
-                     uuid7_sequence(&envelope->publish_id));
+                     notification_sequence(&envelope->publish_id));
     bytes_put_text(out, ",\"TopicArn\":\"");
     put_topic_arn(out, region, envelope->topic);
     if (block.subject.size > 0)

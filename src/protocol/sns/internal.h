@@ -203,45 +203,125 @@ bool sns_read_token(struct sns_exchange *e,
 /* Writes the NextToken that sns_read_token() parses. */
 void sns_put_token(struct sns_exchange *e, struct slice topic, struct slice queue);
 
-/* --- The actions --- */
+/* --- topic.c --- */
 
-typedef struct api_request *sns_request_fn(struct sns_exchange *e);
-typedef bool sns_respond_fn(struct sns_exchange *e, const struct api_request *request);
+/* Builds the API request for CreateTopic. */
+struct api_request *sns_create_topic_request(struct sns_exchange *e);
 
-/* topic.c: CreateTopic, DeleteTopic, ListTopics, GetTopicAttributes, SetTopicAttributes */
-sns_request_fn sns_create_topic_request, sns_delete_topic_request,
-    sns_list_topics_request, sns_get_topic_request, sns_set_topic_request;
-sns_respond_fn sns_create_topic_respond, sns_delete_topic_respond,
-    sns_list_topics_respond, sns_get_topic_respond;
+/* Writes the result of CreateTopic. */
+bool sns_create_topic_respond(struct sns_exchange *e,
+                              const struct api_request *request);
 
-/* tags.c: TagResource, UntagResource, ListTagsForResource */
-sns_request_fn sns_tag_request, sns_untag_request, sns_list_tags_request;
-sns_respond_fn sns_tag_respond, sns_list_tags_respond;
+/* Builds the API request for DeleteTopic. */
+struct api_request *sns_delete_topic_request(struct sns_exchange *e);
+
+/* Writes the result of DeleteTopic. */
+bool sns_delete_topic_respond(struct sns_exchange *e,
+                              const struct api_request *request);
+
+/* Builds the API request for ListTopics. */
+struct api_request *sns_list_topics_request(struct sns_exchange *e);
+
+/* Writes the result of ListTopics. */
+bool sns_list_topics_respond(struct sns_exchange *e, const struct api_request *request);
+
+/* Builds the API request for GetTopicAttributes. */
+struct api_request *sns_get_topic_request(struct sns_exchange *e);
+
+/* Writes the result of GetTopicAttributes. */
+bool sns_get_topic_respond(struct sns_exchange *e, const struct api_request *request);
+
+/* Builds the API request for SetTopicAttributes. */
+struct api_request *sns_set_topic_request(struct sns_exchange *e);
+
+/* --- tags.c --- */
 
 /* Adds the request's parameter Tags to the metadata changes of `request`, and stores the number
  * of tags in *ret_count. */
 bool
 sns_read_tags(struct sns_exchange *e, struct api_request *request, size_t *ret_count);
 
-/* permission.c: AddPermission, RemovePermission */
-sns_request_fn sns_add_permission_request, sns_remove_permission_request;
-sns_respond_fn sns_permission_respond;
+/* Builds the API request for TagResource. */
+struct api_request *sns_tag_request(struct sns_exchange *e);
+
+/* Builds the API request for UntagResource. */
+struct api_request *sns_untag_request(struct sns_exchange *e);
+
+/* Writes the result of TagResource or UntagResource. */
+bool sns_tag_respond(struct sns_exchange *e, const struct api_request *request);
+
+/* Builds the API request for ListTagsForResource. */
+struct api_request *sns_list_tags_request(struct sns_exchange *e);
+
+/* Writes the result of ListTagsForResource. */
+bool sns_list_tags_respond(struct sns_exchange *e, const struct api_request *request);
+
+/* --- permission.c --- */
 
 /* Returns the Policy of the topic e->topic while none is set. The result is borrowed from
  * thread_context->text. */
 struct slice sns_default_policy(struct sns_exchange *e);
 
-/* subscription.c: Subscribe, Unsubscribe, GetSubscriptionAttributes, SetSubscriptionAttributes,
- * ListSubscriptions, ListSubscriptionsByTopic */
-sns_request_fn sns_subscribe_request, sns_unsubscribe_request,
-    sns_get_subscription_request, sns_set_subscription_request,
-    sns_list_subscriptions_request, sns_list_by_topic_request;
-sns_respond_fn sns_subscribe_respond, sns_unsubscribe_respond,
-    sns_get_subscription_respond, sns_set_subscription_respond,
-    sns_list_subscriptions_respond;
+/* Builds the API request for AddPermission. */
+struct api_request *sns_add_permission_request(struct sns_exchange *e);
 
-/* publish.c: Publish, PublishBatch */
-sns_request_fn sns_publish_request, sns_publish_batch_request;
-sns_respond_fn sns_publish_respond, sns_publish_batch_respond;
+/* Builds the API request for RemovePermission. */
+struct api_request *sns_remove_permission_request(struct sns_exchange *e);
+
+/* Writes the result of AddPermission or RemovePermission. */
+bool sns_permission_respond(struct sns_exchange *e, const struct api_request *request);
+
+/* --- subscription.c --- */
+
+/* Builds the API request for Subscribe. */
+struct api_request *sns_subscribe_request(struct sns_exchange *e);
+
+/* Writes the result of Subscribe. */
+bool sns_subscribe_respond(struct sns_exchange *e, const struct api_request *request);
+
+/* Builds the API request for Unsubscribe. */
+struct api_request *sns_unsubscribe_request(struct sns_exchange *e);
+
+/* Writes the result of Unsubscribe. */
+bool sns_unsubscribe_respond(struct sns_exchange *e, const struct api_request *request);
+
+/* Builds the API request for GetSubscriptionAttributes. */
+struct api_request *sns_get_subscription_request(struct sns_exchange *e);
+
+/* Writes the result of GetSubscriptionAttributes. */
+bool sns_get_subscription_respond(struct sns_exchange *e,
+                                  const struct api_request *request);
+
+/* Builds the API request for SetSubscriptionAttributes. */
+struct api_request *sns_set_subscription_request(struct sns_exchange *e);
+
+/* Writes the result of SetSubscriptionAttributes. */
+bool sns_set_subscription_respond(struct sns_exchange *e,
+                                  const struct api_request *request);
+
+/* Builds the API request for ListSubscriptionsByTopic. */
+struct api_request *sns_list_by_topic_request(struct sns_exchange *e);
+
+/* Builds the API request for ListSubscriptions. */
+struct api_request *sns_list_subscriptions_request(struct sns_exchange *e);
+
+/* Writes the result of ListSubscriptions or ListSubscriptionsByTopic. */
+bool sns_list_subscriptions_respond(struct sns_exchange *e,
+                                    const struct api_request *request);
+
+/* --- publish.c --- */
+
+/* Builds the API request for Publish. */
+struct api_request *sns_publish_request(struct sns_exchange *e);
+
+/* Writes the result of Publish. */
+bool sns_publish_respond(struct sns_exchange *e, const struct api_request *request);
+
+/* Builds the API request for PublishBatch. */
+struct api_request *sns_publish_batch_request(struct sns_exchange *e);
+
+/* Writes the result of PublishBatch. */
+bool sns_publish_batch_respond(struct sns_exchange *e,
+                               const struct api_request *request);
 
 #endif

@@ -8,11 +8,13 @@
  * has no capacity for it. */
 #include "base/json_walk.h"
 #include "base/text.h"
+#include "protocol/content/notification.h"
 #include "protocol/sns/internal.h"
 #include "protocol/sqs/internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #define BATCH_LIST      "PublishBatchRequestEntries.member."
 #define ATTRIBUTE_LIST  "MessageAttributes.entry."
@@ -47,6 +49,10 @@ static bool
 check_attribute(struct sns_exchange *e, const struct sqs_attribute *a)
 {
     enum attribute_problem problem = attribute_find_problem(a);
+    /* Unlike SQS, SNS rejects a type with an empty label, such as "String.". */
+    if (problem == ATTRIBUTE_VALID &&
+        memchr(a->type.data, '.', a->type.size) == slice_end(a->type) - 1)
+        problem = ATTRIBUTE_TYPE_INVALID;
     /* SNS defines attributes with these prefixes for its other kinds of endpoint. */
     if (problem == ATTRIBUTE_NAME_RESERVED && (slice_begins_with(a->name, "AWS.SNS.") ||
                                                slice_begins_with(a->name, "AWS.MM.")))
@@ -211,7 +217,7 @@ put_published(struct sns_exchange *e, const struct api_result *result)
     uuid_format(&result->id, id);
     output_text(&e->out, "MessageId", slice_of(id, sizeof id));
     if (name_is_fifo(e->topic))
-        sqs_put_sequence(&e->out, NULL, uuid7_sequence(&result->id));
+        sqs_put_sequence(&e->out, NULL, notification_sequence(&result->id));
 }
 
 /* --- Publish --- */
@@ -268,10 +274,8 @@ check_batch(struct sns_exchange *e, const struct row *entries, size_t count)
         return sns_fail(e, SNS_EMPTY_BATCH,
                         "The batch request doesn't contain any entries.");
     if (count > SQS_ENTRIES)
-        return sns_fail(
-            e, SNS_BATCH_COUNT,
-            "The batch request contains more entries than permissible. The limit "
-            "is 10.");
+        return sns_fail(e, SNS_BATCH_COUNT,
+                        "The batch request contains more entries than permissible.");
     for (size_t i = 0; i < count; i++) {
         struct slice id = entries[i].fields[FIELD_ID];
         if (!sqs_is_identifier(id))

@@ -23,8 +23,8 @@ sns_nothing_respond(struct sns_exchange *e, const struct api_request *request)
 /* The lookup is linear, so frequent actions come first. */
 static const struct {
     const char *name;
-    sns_request_fn *request;
-    sns_respond_fn *respond;
+    struct api_request *(*request)(struct sns_exchange *e);
+    bool (*respond)(struct sns_exchange *e, const struct api_request *request);
     bool has_result; /* True if the response has a ...Result element. */
 } actions[] = {
     {"Publish", sns_publish_request, sns_publish_respond, true},

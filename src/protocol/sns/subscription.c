@@ -191,14 +191,7 @@ fail_change(struct sns_exchange *e,
 static bool
 read_endpoint(struct sns_exchange *e, struct api_subscription *s)
 {
-    struct slice protocol = params_get(e->params, "Protocol");
     s->endpoint = params_get(e->params, "Endpoint");
-    if (!sns_is_text(protocol, "sqs") && !sns_is_text(protocol, "SQS"))
-        return sns_fail(
-            e, SNS_PARAMETER,
-            "Protocol Reason: The protocol '%.*s' is not supported. Holdfast "
-            "delivers only to queues, with the protocol sqs",
-            QUOTED(protocol));
     if (!parse_queue_arn(s->endpoint, &s->queue))
         return sns_fail(e, SNS_PARAMETER, "SQS endpoint ARN");
     return !name_is_fifo(s->queue) || name_is_fifo(e->topic) ||
@@ -216,8 +209,7 @@ sns_subscribe_request(struct sns_exchange *e)
     struct api_subscription s = {
         .principal = slice_of(e->signer.key->id, e->signer.key->id_size)};
     size_t count;
-    if (!sns_read_topic(e, "TopicArn") || !read_endpoint(e, &s) ||
-        !sns_read_attributes(e, &count))
+    if (!sns_read_topic(e, "TopicArn") || !sns_read_attributes(e, &count))
         return NULL;
     for (size_t i = 0; i < count; i++)
         if (!assign(e, SUBSCRIBE_REASON, rows[i].fields[0], rows[i].fields[1], &s))
@@ -230,7 +222,13 @@ sns_subscribe_request(struct sns_exchange *e)
     if (!check_policy(e, SUBSCRIBE_REASON,
                       s.filters_body ? FILTER_SNS_BODY : FILTER_SNS_ATTRIBUTES, &s))
         return NULL;
-    return request_with(e, API_SUBSCRIPTION_CREATE, &s);
+    struct slice protocol = params_get(e->params, "Protocol");
+    if (sns_is_text(protocol, "sqs") || sns_is_text(protocol, "SQS"))
+        return read_endpoint(e, &s) ? request_with(e, API_SUBSCRIPTION_CREATE, &s)
+                                    : NULL;
+    /* SNS reports a missing topic before an invalid protocol, so look the topic up first. */
+    bytes_put(&e->x->saved_state, protocol.data, (size_t)sns_quoted_size(protocol));
+    return sns_request_new(e, API_TOPIC_GET, ACCESS_ANY, 0);
 }
 
 /* Decodes the one subscription in a successful reply. */
@@ -250,6 +248,12 @@ sns_subscribe_respond(struct sns_exchange *e, const struct api_request *request)
     struct api_subscription s;
     if (request->code != 0)
         return fail_change(e, SUBSCRIBE_REASON, request);
+    if (request->operation == API_TOPIC_GET)
+        return sns_fail(
+            e, SNS_PARAMETER,
+            "Protocol Reason: The protocol '%.*s' is not supported. Holdfast "
+            "delivers only to queues, with the protocol sqs",
+            QUOTED(e->saved));
     if (!read_reply(e, request, &s))
         return false;
     output_text(&e->out, "SubscriptionArn", sns_arn_of(e, e->topic, &s.id));
