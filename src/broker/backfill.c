@@ -16,12 +16,14 @@
 #include "broker/audit.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
+#include "broker/filter_pace.h"
 #include "broker/internal.h"
 #include "broker/publish.h"
 #include "broker/subscription_budget.h"
 #include "broker/task.h"
 #include "queue/backlog.h"
 #include "queue/subscription.h"
+#include "queue/tenant.h"
 #include "queue/topic.h"
 
 #include <assert.h>
@@ -283,6 +285,7 @@ struct step {
     /* True if the subscription has enough free capacity to justify an archive read. */
     bool may_read;
     uint64_t from_ms;
+    uint64_t mono_ms; /* The monotonic time of the step. */
     struct capacity capacity;
     struct cursor cursor;
     struct bytes messages;
@@ -310,11 +313,25 @@ must_wait_for(const struct backfill *f, const struct uuid *id)
            (f->timer->kind == TIMER_TASK && backlog_may_contain(f->lq->queue, id));
 }
 
+/* Returns the time in ms until the tenant of the subscription's queue may evaluate the
+ * subscription's filter again, or 0 if it need not wait. */
+static uint64_t
+filter_wait_ms(const struct backfill *f, const struct step *step)
+{
+    if (step->sub->fields.options.language == FILTER_NONE)
+        return 0;
+    return filter_pace_wait_ms(f->lq->queue->tenant->archive_filter_pace_ns,
+                               step->mono_ms);
+}
+
 /* A filter that exceeds its work limit lets the message pass, because the message has already
  * been accepted. */
 static bool
-passes_filter(struct subscription *sub, const struct record_publish *publish)
+passes_filter(struct backfill *f,
+              const struct step *step,
+              const struct record_publish *publish)
 {
+    struct subscription *sub = step->sub;
     if (sub->fields.options.language == FILTER_NONE)
         return true;
     struct labels labels = envelope_read(publish->envelope).labels;
@@ -329,12 +346,16 @@ passes_filter(struct subscription *sub, const struct record_publish *publish)
     struct filter_view view;
     filter_view_init(&view, source);
     bool passes = predicate_matches(subscription_predicate(sub), &view);
+    filter_pace_charge(&f->lq->queue->tenant->archive_filter_pace_ns, step->mono_ms,
+                       view.steps);
     filter_view_fini(&view);
     return passes;
 }
 
 static bool
-is_wanted(const struct step *step, const struct record_publish *publish)
+is_wanted(struct backfill *f,
+          const struct step *step,
+          const struct record_publish *publish)
 {
     const struct queue_task *task = step->task;
     if (topic_is_placeholder(publish))
@@ -343,7 +364,7 @@ is_wanted(const struct step *step, const struct record_publish *publish)
         !slice_equal(publish->key, slice_of(task->key, task->key_size)))
         return false;
     return publish->fields.received_ms >= step->from_ms &&
-           passes_filter(step->sub, publish);
+           passes_filter(f, step, publish);
 }
 
 /* Adds a message to the step. Returns false if the subscription cannot accept it
@@ -373,8 +394,8 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
  * and advances the step's cursor. Returns:
  * - ST_OK if all bytes were used.
  * - ST_AGAIN if they end inside a message.
- * - ST_FULL if the subscription cannot accept the next message, or that message is
- *   after the replay's time range.
+ * - ST_FULL if the subscription cannot accept the next message, if that message is
+ *   after the replay's time range, or if the filter has to wait.
  * - ST_CORRUPT if a message is corrupt. */
 static enum status
 scan(struct backfill *f, struct step *step, struct slice bytes)
@@ -393,8 +414,8 @@ scan(struct backfill *f, struct step *step, struct slice bytes)
             return ST_CORRUPT;
         step->is_past =
             step->task != NULL && publish.fields.received_ms >= step->task->before_ms;
-        if (step->is_past ||
-            (is_wanted(step, &publish) && !add_message(f, step, &publish)))
+        if (step->is_past || filter_wait_ms(f, step) > 0 ||
+            (is_wanted(f, step, &publish) && !add_message(f, step, &publish)))
             return ST_FULL;
         step->cursor.position += publish.encoded.size;
         step->cursor.sequence++;
@@ -469,6 +490,7 @@ advance(struct broker *b, struct backfill *f, struct step *step)
 {
     uint64_t now_ms = b->clock.time_ms;
     uint64_t pause_ms = min((now_ms - f->progress_ms) / 2, AGAIN_MAX_MS);
+    step->mono_ms = b->clock.mono_ms;
     f->is_full = !step->may_read;
     if (f->is_full || waits_for_disk(b, f) || b->has_memory_pressure)
         f->failing_ms = 0; /* The archive is not the cause of this stall. */
@@ -476,6 +498,8 @@ advance(struct broker *b, struct backfill *f, struct step *step)
         return 0;
     if (waits_for_disk(b, f) || b->has_memory_pressure)
         return AGAIN_MAX_MS;
+    if (f->read.state == READ_IDLE && filter_wait_ms(f, step) > 0)
+        return filter_wait_ms(f, step);
     if (f->read.state == READ_IDLE && step->may_read &&
         !must_wait_for(f, &f->awaited)) {
         f->awaited = (struct uuid){{0}};

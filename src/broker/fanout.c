@@ -11,17 +11,45 @@
 #include "broker/archive.h"
 #include "broker/audit.h"
 #include "broker/backfill.h"
+#include "broker/filter_pace.h"
 #include "broker/internal.h"
 #include "queue/message_source.h"
 #include "queue/subscription.h"
+#include "queue/tenant.h"
 #include "queue/topic.h"
 
 #include <assert.h>
 #include <string.h>
 
+/* The filter steps that a publish may take without being charged to its tenant's pace. They
+ * suffice for ordinary filters. broker_open_bytes() bounds them for one event loop iteration,
+ * because it counts both the bytes and the subscriptions of each publish. */
+#define FREE_STEPS_PER_BYTE         2
+#define FREE_STEPS_PER_SUBSCRIPTION 16
+#define PREFETCH_DISTANCE           4 /* In subscriptions. */
+
+/* Starts loading the subscriptions and predicates that follow the subscription at `index`. They
+ * are scattered over the heap, so cache misses would otherwise dominate the time for filters. */
+static inline __attribute__((always_inline)) void
+prefetch_after(const struct topic *t, uint32_t index)
+{
+    if (index + 2 * PREFETCH_DISTANCE >= t->subscription_count)
+        return;
+    const struct subscription *far = t->subscriptions[index + 2 * PREFETCH_DISTANCE];
+    const char *predicate =
+        (const char *)t->subscriptions[index + PREFETCH_DISTANCE]->predicate;
+    __builtin_prefetch(&far->predicate);
+    __builtin_prefetch(&far->fields.position.is_behind);
+    if (predicate != NULL) {
+        __builtin_prefetch(predicate);
+        __builtin_prefetch(predicate + 64);
+    }
+}
+
 /* Evaluates the filters of the topic's live subscriptions on a message, and stores the result in
- * lq->matches. Returns false if that exceeded the work limit. */
-static bool
+ * lq->matches. Returns the number of steps, which exceeds FILTER_STEPS_MAX if the result is
+ * incomplete. */
+static uint64_t
 match_filters(struct leader_queue *lq,
               const struct blob *body,
               const struct message_fields *requested,
@@ -35,17 +63,51 @@ match_filters(struct leader_queue *lq,
     memset(lq->matches, 0, sizeof lq->matches);
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         struct subscription *sub = t->subscriptions[i];
-        if (sub->fields.options.language == FILTER_NONE ||
-            sub->fields.position.is_behind)
+        if (t->filter_slots[i] == TOPIC_UNFILTERED)
+            continue;
+        prefetch_after(t, i);
+        if (sub->fields.position.is_behind)
             continue;
         if (predicate_matches(
                 sub->is_compiled ? sub->predicate : subscription_predicate(sub), &view))
             lq->matches[sub->fields.slot / 8] |= (uint8_t)(1u << sub->fields.slot % 8);
     }
-    bool is_complete = !view.is_exhausted;
+    uint64_t steps = view.steps;
     filter_view_fini(&view);
     lq->matched_body = body;
-    return is_complete;
+    return steps;
+}
+
+static bool
+has_filters(const struct topic *t)
+{
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        if (t->filter_slots[i] != TOPIC_UNFILTERED)
+            return true;
+    return false;
+}
+
+/* Evaluates the filters within the limits on their work. Returns 0 or an error code. */
+static unsigned
+check_filters(const struct broker *b,
+              const struct leader_queue *lq,
+              struct tenant *tenant,
+              const struct publish_fields *publish)
+{
+    const struct topic *t = lq->queue->topic;
+    struct labels labels = publish_labels(publish);
+    uint64_t now_ms = b->clock.mono_ms;
+    if (filter_pace_wait_ms(tenant->publish_filter_pace_ns, now_ms) > 0 &&
+        has_filters(t))
+        return FAILURE_FILTER_RATE;
+    uint64_t steps = match_filters(leader_queue_of(lq->queue), publish->body,
+                                   &publish->fields, &labels);
+    bool is_exhausted = steps > FILTER_STEPS_MAX;
+    uint64_t free_steps = (uint64_t)publish->body->size * FREE_STEPS_PER_BYTE +
+                          (uint64_t)t->subscription_count * FREE_STEPS_PER_SUBSCRIPTION;
+    filter_pace_charge(&tenant->publish_filter_pace_ns, now_ms,
+                       is_exhausted ? steps : excess_u64(steps, free_steps));
+    return is_exhausted ? FAILURE_FILTER_WORK : 0;
 }
 
 /* If the topic has an archive, a subscription with a full queue catches up later. Without an
@@ -55,22 +117,20 @@ match_filters(struct leader_queue *lq,
 unsigned
 fanout_check(const struct broker *b,
              const struct leader_queue *lq,
+             struct tenant *tenant,
              const struct publish_fields *publish)
 {
     const struct topic *t = lq->queue->topic;
-    struct labels labels = publish_labels(publish);
     if (publish->has_bad_labels)
         return FAILURE_LABELS;
     if (b->is_full)
         return FAILURE_NO_DISK_SPACE;
-    if (!match_filters(leader_queue_of(lq->queue), publish->body, &publish->fields,
-                       &labels))
-        return FAILURE_FILTER_WORK;
-    if (lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
-        return 0;
+    unsigned code = check_filters(b, lq, tenant, publish);
+    if (code != 0 || lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
+        return code;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
-        if (subscription_is_selected(sub, lq->matches) && sub->queue != NULL &&
+        if (subscription_is_selected(t, i, lq->matches) && sub->queue != NULL &&
             !subscription_has_capacity(b, sub))
             return FAILURE_QUEUE_FULL;
     }
@@ -98,7 +158,7 @@ leave_full_ones_behind(struct broker *b, const struct leader_queue *lq)
     uint64_t order = 1;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
-        if (!subscription_is_selected(sub, lq->matches))
+        if (!subscription_is_selected(t, i, lq->matches))
             continue;
         if (sub->queue == NULL || subscription_has_capacity(b, sub)) {
             const struct queue *q = subscription_destination(b->state, sub);

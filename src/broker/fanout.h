@@ -7,16 +7,19 @@
 struct broker;
 struct leader_queue;
 struct queue;
+struct tenant;
 
 /* Returns an upper bound in bytes on the records about subscriptions that one request with
  * `count` messages to this topic can add to the log. These records mark subscriptions as behind
  * and list the filters that match. */
 uint64_t fanout_max_bytes(const struct queue *topic, unsigned count);
-/* Performs the topic-specific checks of publish_check(). Returns 0, FAILURE_LABELS,
- * FAILURE_NO_DISK_SPACE, FAILURE_FILTER_WORK, or FAILURE_QUEUE_FULL if the topic has no archive and
+/* Performs the topic-specific checks of publish_check(), and charges the work of the topic's
+ * filters to the publishing tenant. Returns 0, FAILURE_LABELS, FAILURE_NO_DISK_SPACE,
+ * FAILURE_FILTER_WORK, FAILURE_FILTER_RATE, or FAILURE_QUEUE_FULL if the topic has no archive and
  * the queue of a matching subscription is full. */
 unsigned fanout_check(const struct broker *b,
                       const struct leader_queue *lq,
+                      struct tenant *tenant,
                       const struct publish_fields *publish);
 /* Publishes a message to a topic, and assigns its delivery order, envelope
  * (queue/envelope.h) and archive location. `body` is the blob that `publish` borrows from. Subscriptions with full queues are first marked as

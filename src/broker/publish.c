@@ -151,7 +151,7 @@ publish_check_capacity(const struct broker *b,
             return FAILURE_NO_DISK_SPACE;
     }
     if (q->topic != NULL)
-        return fanout_check(b, lq, publish);
+        return fanout_check(b, lq, tenant, publish);
     return b->is_full ? FAILURE_NO_DISK_SPACE : 0;
 }
 

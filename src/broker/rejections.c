@@ -46,6 +46,8 @@ rejection_reason_of(unsigned code)
     case FAILURE_BODY_SIZE:
     case FAILURE_REQUEST_SIZE:
         return REJECTED_TOO_LARGE;
+    case FAILURE_FILTER_RATE:
+        return REJECTED_QUOTA;
     default:
         return failure_is_quota(code) ? REJECTED_QUOTA : REJECTED_INVALID;
     }

@@ -14,6 +14,9 @@
 #define SEARCH_STEPS  3  /* The cost of one attempt to find a part of a wildcard. */
 #define ADDRESS_STEPS 24 /* The cost of parsing an IP address. */
 
+#define ALWAYS_INLINE inline __attribute__((always_inline))
+#define NEVER_INLINE  __attribute__((noinline))
+
 enum truth { IS_FALSE, UNKNOWN, IS_TRUE };
 
 struct matcher {
@@ -39,22 +42,34 @@ text_of(const struct matcher *m, const struct form_node *n)
 
 /* --- Tests of one value --- */
 
-/* Returns true if part occurs in text at offset. The caller has checked the sizes. */
-static bool
+/* Returns true if part occurs in text at offset. The caller has checked the sizes.
+ *
+ * Most keys and values have at most 16 bytes. Two overlapping loads compare them several
+ * times faster than a call to memcmp(). */
+static ALWAYS_INLINE bool
 occurs_at(struct matcher *m, struct slice text, size_t offset, struct slice part)
 {
-    return part.size == 0 || (text.data[offset] == part.data[0] &&
-                              view_spend(m->view, part.size / STEP_BYTES) &&
-                              memcmp(text.data + offset, part.data, part.size) == 0);
+    size_t n = part.size;
+    if (n == 0)
+        return true;
+    const uint8_t *a = text.data + offset;
+    const uint8_t *b = part.data;
+    if (n < 4)
+        return a[0] == b[0] && a[n / 2] == b[n / 2] && a[n - 1] == b[n - 1];
+    if (n < 8)
+        return memcmp(a, b, 4) == 0 && memcmp(a + n - 4, b + n - 4, 4) == 0;
+    if (memcmp(a, b, 8) != 0 || memcmp(a + n - 8, b + n - 8, 8) != 0)
+        return false;
+    return n <= 16 || (view_spend(m->view, 1 + n / STEP_BYTES) && memcmp(a, b, n) == 0);
 }
 
-static bool
+static ALWAYS_INLINE bool
 has_prefix(struct matcher *m, struct slice text, struct slice prefix)
 {
     return prefix.size <= text.size && occurs_at(m, text, 0, prefix);
 }
 
-static bool
+static ALWAYS_INLINE bool
 has_suffix(struct matcher *m, struct slice text, struct slice suffix)
 {
     return suffix.size <= text.size &&
@@ -83,7 +98,7 @@ skip_past(struct matcher *m, struct slice *rest, struct slice part)
 
 /* The first occurrence of each inner part leaves the most text for the later parts, so
  * the search never has to backtrack. */
-static bool
+static NEVER_INLINE bool
 matches_wildcard(struct matcher *m, const struct form_node *n, struct slice text)
 {
     struct slice first = text_of(m, n + 1);
@@ -99,7 +114,7 @@ matches_wildcard(struct matcher *m, const struct form_node *n, struct slice text
     return true;
 }
 
-static bool
+static NEVER_INLINE bool
 is_in_network(struct matcher *m, const struct form_node *n, const struct value *v)
 {
     struct slice network = text_of(m, n);
@@ -116,7 +131,7 @@ is_in_network(struct matcher *m, const struct form_node *n, const struct value *
             (m->address.bytes[whole] ^ network.data[whole]) >> (8 - bits) == 0);
 }
 
-static bool
+static NEVER_INLINE bool
 equals_any_case(struct matcher *m, struct slice a, struct slice b)
 {
     return a.size == b.size && view_spend(m->view, a.size) &&
@@ -126,11 +141,56 @@ equals_any_case(struct matcher *m, struct slice a, struct slice b)
 /* --- The tree --- */
 
 static enum truth
-evaluate(struct matcher *m, const struct form_node *n, const struct value *v);
+evaluate_branch(struct matcher *m, const struct form_node *n, const struct value *v);
+
+/* Evaluates the subtree n. v is the value that the enclosing OP_FIELD node is testing. */
+static ALWAYS_INLINE enum truth
+evaluate(struct matcher *m, const struct form_node *n, const struct value *v)
+{
+    bool is_text = v->type == VALUE_TEXT;
+    bool is_number = v->type == VALUE_NUMBER;
+    switch ((enum op)n->op) {
+    case OP_AND:
+    case OP_OR:
+    case OP_NOR:
+    case OP_FIELD:
+        return evaluate_branch(m, n, v);
+    case OP_IS_NULL:
+        return truth_of(v->type == VALUE_NULL);
+    case OP_IS_FALSE:
+        return truth_of(v->type == VALUE_FALSE);
+    case OP_IS_TRUE:
+        return truth_of(v->type == VALUE_TRUE);
+    case OP_EQUAL:
+        return truth_of(is_number && v->number == n->number);
+    case OP_LESS:
+        return truth_of(is_number && v->number < n->number);
+    case OP_LESS_OR_EQUAL:
+        return truth_of(is_number && v->number <= n->number);
+    case OP_GREATER:
+        return truth_of(is_number && v->number > n->number);
+    case OP_GREATER_OR_EQUAL:
+        return truth_of(is_number && v->number >= n->number);
+    case OP_TEXT:
+        return truth_of(is_text && v->text.size == n->text.size &&
+                        occurs_at(m, v->text, 0, text_of(m, n)));
+    case OP_TEXT_ANY_CASE:
+        return truth_of(is_text && equals_any_case(m, v->text, text_of(m, n)));
+    case OP_PREFIX:
+        return truth_of(is_text && has_prefix(m, v->text, text_of(m, n)));
+    case OP_SUFFIX:
+        return truth_of(is_text && has_suffix(m, v->text, text_of(m, n)));
+    case OP_WILDCARD:
+        return truth_of(is_text && matches_wildcard(m, n, v->text));
+    case OP_NETWORK:
+        return truth_of(is_text && is_in_network(m, n, v));
+    }
+    return UNKNOWN;
+}
 
 /* Evaluates the children of n until one of them gives `decisive`, which is then the
  * result. This is an OR if decisive is IS_TRUE, and an AND if it is IS_FALSE. */
-static inline enum truth
+static ALWAYS_INLINE enum truth
 combine(struct matcher *m,
         const struct form_node *n,
         const struct value *v,
@@ -200,69 +260,30 @@ static enum truth
 evaluate_field(struct matcher *m, const struct form_node *n)
 {
     struct filter_view *view = m->view;
-    if (n->source == SOURCE_ATTRIBUTES) {
-        if (view->attributes == NULL)
-            view->attributes = fields_of_attributes(view);
-        return evaluate_in_table(m, n, view->attributes);
+    if (n->source == SOURCE_KIND || n->source == SOURCE_SUBJECT) {
+        struct value label = {
+            .type = VALUE_TEXT,
+            .text = n->source == SOURCE_KIND ? view->source.kind : view->source.subject,
+        };
+        return combine(m, n, &label, IS_TRUE);
     }
-    if (n->source == SOURCE_BODY) {
-        if (view->body == NULL)
-            view->body = fields_of_body(view);
-        return evaluate_in_table(m, n, view->body);
-    }
-    struct value label = {
-        .type = VALUE_TEXT,
-        .text = n->source == SOURCE_KIND ? view->source.kind : view->source.subject,
-    };
-    return combine(m, n, &label, IS_TRUE);
+    bool is_body = n->source == SOURCE_BODY;
+    struct field_table **table = is_body ? &view->body : &view->attributes;
+    if (*table == NULL)
+        *table = is_body ? fields_of_body(view) : fields_of_attributes(view);
+    return evaluate_in_table(m, n, *table);
 }
 
-/* Evaluates the subtree n. v is the value that the enclosing OP_FIELD node is testing. */
-static enum truth
-evaluate(struct matcher *m, const struct form_node *n, const struct value *v)
+/* Evaluates an OP_AND, OP_OR, OP_NOR or OP_FIELD node. */
+static NEVER_INLINE enum truth
+evaluate_branch(struct matcher *m, const struct form_node *n, const struct value *v)
 {
-    bool is_text = v->type == VALUE_TEXT;
-    bool is_number = v->type == VALUE_NUMBER;
-    switch ((enum op)n->op) {
-    case OP_AND:
-        return combine(m, n, v, IS_FALSE);
-    case OP_OR:
-        return combine(m, n, v, IS_TRUE);
-    case OP_NOR:
-        return IS_TRUE - combine(m, n, v, IS_TRUE);
-    case OP_FIELD:
+    if (n->op == OP_FIELD)
         return evaluate_field(m, n);
-    case OP_IS_NULL:
-        return truth_of(v->type == VALUE_NULL);
-    case OP_IS_FALSE:
-        return truth_of(v->type == VALUE_FALSE);
-    case OP_IS_TRUE:
-        return truth_of(v->type == VALUE_TRUE);
-    case OP_EQUAL:
-        return truth_of(is_number && v->number == n->number);
-    case OP_LESS:
-        return truth_of(is_number && v->number < n->number);
-    case OP_LESS_OR_EQUAL:
-        return truth_of(is_number && v->number <= n->number);
-    case OP_GREATER:
-        return truth_of(is_number && v->number > n->number);
-    case OP_GREATER_OR_EQUAL:
-        return truth_of(is_number && v->number >= n->number);
-    case OP_TEXT:
-        return truth_of(is_text && v->text.size == n->text.size &&
-                        occurs_at(m, v->text, 0, text_of(m, n)));
-    case OP_TEXT_ANY_CASE:
-        return truth_of(is_text && equals_any_case(m, v->text, text_of(m, n)));
-    case OP_PREFIX:
-        return truth_of(is_text && has_prefix(m, v->text, text_of(m, n)));
-    case OP_SUFFIX:
-        return truth_of(is_text && has_suffix(m, v->text, text_of(m, n)));
-    case OP_WILDCARD:
-        return truth_of(is_text && matches_wildcard(m, n, v->text));
-    case OP_NETWORK:
-        return truth_of(is_text && is_in_network(m, n, v));
-    }
-    return UNKNOWN;
+    if (n->op == OP_AND)
+        return combine(m, n, v, IS_FALSE);
+    enum truth any = combine(m, n, v, IS_TRUE);
+    return n->op == OP_NOR ? IS_TRUE - any : any;
 }
 
 bool
@@ -272,5 +293,5 @@ predicate_matches(const struct predicate *p, struct filter_view *view)
     if (p == NULL || view->is_exhausted)
         return true;
     struct matcher m = {.view = view, .texts = form_texts(p)};
-    return evaluate(&m, p->nodes, &no_value) == IS_TRUE || view->is_exhausted;
+    return evaluate_branch(&m, p->nodes, &no_value) == IS_TRUE || view->is_exhausted;
 }

@@ -35,7 +35,7 @@ static bool
 is_rate_error(unsigned code)
 {
     return code == FAILURE_QUOTA_PUBLISH_RATE ||
-           code == FAILURE_QUOTA_PUBLISH_BYTES_RATE;
+           code == FAILURE_QUOTA_PUBLISH_BYTES_RATE || code == FAILURE_FILTER_RATE;
 }
 
 static void

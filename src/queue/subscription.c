@@ -270,7 +270,14 @@ link_subscription(struct state *s, struct subscription *sub)
             t->subscription_count == 0 ? 4 : 2 * t->subscription_count;
         t->subscriptions = mem_realloc(
             t->subscriptions, t->subscription_capacity * sizeof(struct subscription *));
+        t->filter_slots = mem_realloc(t->filter_slots, t->subscription_capacity *
+                                                           sizeof *t->filter_slots);
     }
+    memmove(t->filter_slots + at + 1, t->filter_slots + at,
+            (t->subscription_count - at) * sizeof *t->filter_slots);
+    t->filter_slots[at] = sub->fields.options.language == FILTER_NONE
+                              ? TOPIC_UNFILTERED
+                              : sub->fields.slot;
     memmove(t->subscriptions + at + 1, t->subscriptions + at,
             (t->subscription_count++ - at) * sizeof(struct subscription *));
     t->subscriptions[at] = sub;
@@ -287,6 +294,8 @@ unlink_subscription(struct state *s, struct subscription *sub)
     uint32_t at = topic_subscription_from(t, sub->fields.queue, false);
     memmove(t->subscriptions + at, t->subscriptions + at + 1,
             (--t->subscription_count - at) * sizeof(struct subscription *));
+    memmove(t->filter_slots + at, t->filter_slots + at + 1,
+            (t->subscription_count - at) * sizeof *t->filter_slots);
     tree_remove(&s->subscriptions, &sub->in_state);
     add_counts(s, sub, UINT64_MAX);
 }

@@ -28,6 +28,7 @@
 #include "filter/predicate.h"
 #include "queue/envelope.h"
 #include "queue/state.h"
+#include "queue/topic.h"
 
 /* The memory that is charged for a subscription in addition to its texts and its compiled
  * filter. */
@@ -87,15 +88,14 @@ bool queue_is_suspended(const struct state *s, const struct queue *q);
 /* Returns the dedicated queue whose dead-letter queue is q, or NULL if there is none. */
 struct queue *queue_of_dlq(const struct state *s, const struct queue *q);
 
-/* Returns true if the subscription receives a message that is published now. `matches` has
+/* Returns true if t->subscriptions[index] receives a message that is published now. `matches` has
  * MATCHES_BYTES, with a bit set for the slot of each subscription whose filter matches. */
 static inline bool
-subscription_is_selected(const struct subscription *sub, const uint8_t *matches)
+subscription_is_selected(const struct topic *t, uint32_t index, const uint8_t *matches)
 {
-    const struct subscription_fields *f = &sub->fields;
-    return (f->options.language == FILTER_NONE ||
-            (matches[f->slot / 8] >> f->slot % 8 & 1) != 0) &&
-           !f->position.is_behind;
+    unsigned slot = t->filter_slots[index];
+    return (slot == TOPIC_UNFILTERED || (matches[slot / 8] >> slot % 8 & 1) != 0) &&
+           !t->subscriptions[index]->fields.position.is_behind;
 }
 
 /* Returns the queue that would receive a message of the subscription now. That is its own queue,

@@ -108,7 +108,7 @@ subscriptions_deliver(struct state *s,
     uint64_t fallbacks = 0;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         struct subscription *sub = t->subscriptions[i];
-        if (!subscription_is_selected(sub, t->matches))
+        if (!subscription_is_selected(t, i, t->matches))
             continue;
         struct queue *q = subscription_destination(s, sub);
         if (q == NULL) {

@@ -136,6 +136,7 @@ topic_free(struct state *s, struct topic *t)
         mem_free(t->segments[i].charges);
     mem_free(t->segments);
     mem_free(t->subscriptions);
+    mem_free(t->filter_slots);
     mem_free(t);
 }
 

@@ -41,9 +41,14 @@ struct archive_segment {
     struct charges *charges;
 };
 
+#define TOPIC_UNFILTERED UINT16_MAX
+
 struct topic {
     /* The subscriptions, ordered by the name of their queue. The topic owns them. */
     struct subscription **subscriptions;
+    /* For each element of `subscriptions`, its slot if it has a filter, and otherwise
+     * TOPIC_UNFILTERED. A publish can thus skip a subscription without a cache miss. */
+    uint16_t *filter_slots;
     uint32_t subscription_count;
     uint32_t subscription_capacity;
     /* The bitmap of a MATCHES record, until the PUBLISH record that follows it in the same log

@@ -228,6 +228,9 @@ enum failure_kind {
     X(FAILURE_FILTER_WORK, 646, REQUEST, \
       "Evaluating the filters of the topic's subscriptions on this message exceeds the " \
       "work limit. Send a smaller message, or simplify the filters.") \
+    X(FAILURE_FILTER_RATE, 647, FULL,                                                  \
+      "Recent messages caused too much work for subscription filters. Publish more "   \
+      "slowly, or simplify the filters.")                                              \
     /* The audit log and notifications */                                              \
     X(FAILURE_EVENT_QUERY, 650, REQUEST,                                               \
       "Invalid after, count, name, from_ms, to_ms or subscribe.")                      \

@@ -15,6 +15,11 @@ tests_bench_bench_fanout_SOURCES = tests/bench/fanout.c \
 	tests/unit/broker/world.c tests/unit/broker/world.h
 tests_bench_bench_fanout_LDADD = $(BROKER_LIBS)
 
+check_PROGRAMS += tests/bench/bench-filters
+tests_bench_bench_filters_SOURCES = tests/bench/filters.c \
+	tests/unit/broker/world.c tests/unit/broker/world.h
+tests_bench_bench_filters_LDADD = $(BROKER_LIBS)
+
 # The load generator for backlog.mjs.
 check_PROGRAMS += tests/bench/backlog-load
 tests_bench_backlog_load_SOURCES = tests/bench/backlog_load.c
@@ -22,7 +27,7 @@ tests_bench_backlog_load_LDADD = $(CTL_LIBS)
 
 # Runs the benchmarks in about 20 minutes, or in three with BENCH=--short. The machine should otherwise be idle.
 .PHONY: bench
-bench: all tests/bench/bench-message tests/bench/bench-leases tests/bench/bench-fanout tests/drills/topic-load
+bench: all tests/bench/bench-message tests/bench/bench-leases tests/bench/bench-fanout tests/bench/bench-filters tests/drills/topic-load
 	tests/bench/bench-message
 	HOLDFAST_BIN=$(abs_builddir) $(srcdir)/tests/bench/instructions
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/growth.mjs $(BENCH)
@@ -31,4 +36,5 @@ bench: all tests/bench/bench-message tests/bench/bench-leases tests/bench/bench-
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/noisy_neighbor.mjs $(if $(BENCH),--seconds 2)
 	tests/bench/bench-leases $(if $(BENCH),100000)
 	tests/bench/bench-fanout
+	tests/bench/bench-filters
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/archive.mjs $(BENCH)

@@ -71,6 +71,7 @@ smq_fault_of(uint16_t failure)
         break;
     case FAILURE_REQUEST_SIZE:
     case FAILURE_LABELS:
+    case FAILURE_FILTER_WORK:
     case FAILURE_IS_TOPIC:
     case FAILURE_IN_USE:
         fault.code = SMQ_ARGUMENT;
@@ -82,7 +83,9 @@ smq_fault_of(uint16_t failure)
         snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));
         break;
     default:
-        fault.code = failure_is_quota(failure) ? SMQ_THROTTLED : SMQ_INTERNAL;
+        fault.code = failure_is_quota(failure) || failure == FAILURE_FILTER_RATE
+                         ? SMQ_THROTTLED
+                         : SMQ_INTERNAL;
         snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));
         break;
     }

@@ -115,6 +115,7 @@ error_of_code(uint16_t code)
         return (struct sns_error){SNS_TAG_LIMIT, failure_text(code)};
     case FAILURE_QUOTA_PUBLISH_RATE:
     case FAILURE_QUOTA_PUBLISH_BYTES_RATE:
+    case FAILURE_FILTER_RATE:
         return (struct sns_error){SNS_RATE_LIMIT, failure_text(code)};
     default:
         break;

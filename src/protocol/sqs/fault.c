@@ -189,9 +189,10 @@ fault_of_code(uint16_t code)
     case FAILURE_METADATA_SIZE:
     case FAILURE_REDRIVE_DENIED:
     case FAILURE_LABELS:
+    case FAILURE_FILTER_WORK:
         return sqs_refuse(FAULT_PARAMETER, failure_text(code));
     default:
-        if (failure_is_quota(code))
+        if (failure_is_quota(code) || code == FAILURE_FILTER_RATE)
             return sqs_refuse(FAULT_THROTTLED, failure_text(code));
         return fault_of_kind(failure_kind(code));
     }

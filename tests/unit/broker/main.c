@@ -42,6 +42,7 @@ main(void)
     srunner_add_suite(runner, suite_lease());
     srunner_add_suite(runner, suite_send());
     srunner_add_suite(runner, suite_producer());
+    srunner_add_suite(runner, suite_filter_work());
     srunner_add_suite(runner, suite_publish_rate());
     srunner_add_suite(runner, suite_topics());
     srunner_add_suite(runner, suite_bindings());

@@ -110,6 +110,21 @@ START_TEST(conditions_test_the_values_of_a_key)
 }
 END_TEST
 
+START_TEST(texts_of_every_size_are_compared_in_every_byte)
+{
+    for (size_t size = 1; size <= 20; size++) {
+        char expected[32], value[32];
+        (void)snprintf(expected, sizeof expected, "'%0*d'", (int)size, 0);
+        ck_assert(condition_matches(expected, expected));
+        for (size_t i = 1; i <= size; i++) {
+            memcpy(value, expected, size + 3);
+            value[i] = '1';
+            ck_assert(!condition_matches(expected, value));
+        }
+    }
+}
+END_TEST
+
 static const struct example policies[] = {
     {"{}", {"{}", "not JSON", ""}, {NULL}},
     {"{'a':[1],'b':[2]}", {"{'b':2,'c':3,'a':1}"}, {"{'a':1}", "{'a':2,'b':1}"}},
@@ -284,6 +299,7 @@ match_suite(void)
     Suite *suite = suite_create("match");
     TCase *tc = tcase_create("match");
     tcase_add_test(tc, conditions_test_the_values_of_a_key);
+    tcase_add_test(tc, texts_of_every_size_are_compared_in_every_byte);
     tcase_add_test(tc, policies_follow_the_structure_of_the_body);
     tcase_add_test(tc, sqs_attributes_are_matched_by_their_type);
     tcase_add_test(tc, json_attributes_and_labels_are_attributes);
