@@ -344,7 +344,7 @@ read_scope(struct command *command, struct archive_scope *ret_scope)
     if (command->args[0] != NULL &&
         (q = command_find(command, KIND_TOPIC, command->args[0])) == NULL)
         return false;
-    ret_scope->topic = q == NULL ? 0 : q->number;
+    *ret_scope = (struct archive_scope){.topic = q == NULL ? 0 : q->number};
     if (!command_read_time(command, o->from, &ret_scope->from_ms) ||
         !command_read_time(command, o->to, &ret_scope->before_ms))
         return false;
