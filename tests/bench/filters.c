@@ -135,7 +135,7 @@ make_topic(struct world *w, const struct scenario *s, unsigned count)
         put_text(&filter, s->filter, i);
         struct subscription_options options = {
             .form = i % 2 == 0 ? FORM_SNS : FORM_RAW,
-            .language = s->language,
+            .language = (uint8_t)s->language,
             .filter = slice_of(filter.data, filter.size),
         };
         code = broker_bind(w->b, state_topic_by_name(w->state, slice_from_text("news")),
