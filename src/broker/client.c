@@ -93,6 +93,7 @@ client_new(struct broker *b,
         .lq = lq,
         .phase = CLIENT_VERIFYING,
         .is_link = reattach_state->is_link,
+        .link_options = reattach_state->link_options,
         .is_extended = reattach_state->is_extended,
         .is_paused = origin_is_paused(b, from->origin),
         .role = reattach_state->role,
@@ -131,6 +132,7 @@ client_log_in(struct broker *b, struct leader_queue *lq, struct request *login)
         .role = login->login->role,
         .type = login->login->type,
         .is_link = login->login->link.name_size > 0,
+        .link_options = link->options,
         .is_extended = login->login->is_extended,
     };
     struct client *c = client_new(b, lq, &login->rpc, &reattach_state);

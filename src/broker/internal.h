@@ -194,6 +194,7 @@ struct consumer {
     uint64_t round_robin_seq; /* See leader_queue.round_robin_seq. */
     /* These fields are zero except for AMQP links (broker/link.h). */
     bool is_presettled;
+    uint16_t link_options; /* The options of the link's last client under this leader. */
     bool has_detached; /* True if the client has ended the link (signal.is_orderly). */
     struct credit_fields credit;
     struct list_node in_draining;
@@ -257,6 +258,7 @@ struct client {
     enum client_phase phase;
     enum queue_type type;
     enum login_role role;
+    uint16_t link_options; /* A mask of enum link_option, or 0 if !is_link. */
     bool is_link;
     /* True if the client uses the WebSocket protocol's extended mode. */
     bool is_extended;

@@ -121,6 +121,7 @@ link_attach(struct broker *b, struct request *login)
     if (c->role == ROLE_SUBSCRIBER) {
         session_begin(b, c, (uint32_t)session_max_capacity(lq->queue));
         c->consumer->is_presettled = login->login->link.is_presettled;
+        c->consumer->link_options = c->link_options;
         c->consumer->round_robin_seq = ++lq->round_robin_seq;
         login->reply.id = c->consumer->session->id;
         session_set_identity(b, c, &login->login->identity);

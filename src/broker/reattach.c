@@ -120,6 +120,7 @@ attach_session(struct broker *b,
     session_set_identity(b, c, &a->identity);
     if (c->is_link) {
         consumer->is_presettled = a->state.is_presettled;
+        consumer->link_options = c->link_options;
         consumer->round_robin_seq = ++c->lq->round_robin_seq;
         consumer->credit = a->state.credit;
         if (consumer->credit.drain != 0)

@@ -316,6 +316,7 @@ record_login(struct gateway_client *client,
     s->type = login->type;
     s->is_link = login->link.name_size > 0;
     s->is_presettled = login->link.is_presettled;
+    s->link_options = login->link.options;
     s->is_extended = login->is_extended;
     s->session = replied->reply.id;
     if (s->role == ROLE_SUBSCRIBER && client->identity == NULL)

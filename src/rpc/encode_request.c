@@ -91,6 +91,7 @@ code_login(struct codec *c, struct login_fields *l)
     CODE(c, l->link.generation);
     CODE(c, l->link.may_create);
     CODE(c, l->link.is_presettled);
+    CODE(c, l->link.options);
     code_verdict(c, &l->link.verdict);
     code_identity(c, &l->identity);
     CODE(c, l->queue);
@@ -315,6 +316,7 @@ code_attach(struct codec *c, struct reattach *a)
     CODE_UP_TO(c, s->type, QUEUE_COPY);
     CODE(c, s->is_link);
     CODE(c, s->is_presettled);
+    CODE(c, s->link_options);
     CODE(c, s->is_extended);
     CODE(c, s->is_listening);
     CODE(c, s->push_secs);

@@ -12,6 +12,7 @@ src_rpc_librpc_a_SOURCES = \
 	src/rpc/encoding.c src/rpc/encoding.h \
 	src/rpc/error.c src/rpc/error.h \
 	src/rpc/identity.c src/rpc/identity.h \
+	src/rpc/link_options.h \
 	src/rpc/message_history.h \
 	src/rpc/reattach.h \
 	src/rpc/rpc.c src/rpc/rpc.h

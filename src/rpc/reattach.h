@@ -19,6 +19,7 @@ struct reattach_state {
     enum queue_type type;
     bool is_link;
     bool is_presettled;
+    uint16_t link_options; /* See link_fields.options. */
     bool is_extended;
     bool is_listening;  /* True if the client is subscribed to notifications. */
     uint32_t push_secs; /* The interval of live statistics, or 0 if they are off. */

@@ -356,6 +356,7 @@ struct link_fields {
     bool may_create;     /* If set, the queue is created if it does not exist. */
     /* If set, messages are removed when they are delivered, without an ack. */
     bool is_presettled;
+    uint16_t options; /* A mask of enum link_option (rpc/link_options.h). */
     struct access_verdict verdict;
 };
 

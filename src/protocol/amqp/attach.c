@@ -1,4 +1,4 @@
-/* Attaches a link to queues/NAME or topics/NAME (sections 2.6.3, 2.7.3 and 3.5).
+/* Attaches a link to a queue or topic (sections 2.6.3, 2.7.3 and 3.5).
  *
  * The attach reply waits for the broker, which may have to create the queue. To reject
  * a link, the server sends an attach without its own terminus, followed by a detach
@@ -11,29 +11,16 @@
 
 #include <string.h>
 
-#define PREFIX_BYTES 7 /* The length of "queues/" and of "topics/". */
-
 #define SEND_UNSETTLED 0
 #define SEND_SETTLED   1
 #define RECEIVE_FIRST  0
 
-struct attach {
-    struct amqp_value name;
-    uint32_t handle;
-    bool is_producer;
-    uint32_t send_mode;
-    uint32_t receive_mode;
-    /* The server's terminus: a producer's target or a consumer's source. */
-    struct amqp_value ours;
-    struct amqp_value theirs; /* The client's terminus. */
-    uint32_t delivery_count;
-    uint64_t max_message_bytes;
-};
+#define ENCODED_MOVE "\xa3\x04move" /* The symbol "move". */
 
 /* Parses an attach performative. Returns the field cursor, in which is_bad is set if a
  * field was invalid. */
 static struct amqp_fields
-read_attach(const struct amqp_value *performative, struct attach *ret)
+read_attach(const struct amqp_value *performative, struct amqp_attach *ret)
 {
     struct amqp_fields f = amqp_fields_of(performative);
     ret->name = amqp_next(&f);
@@ -43,40 +30,45 @@ read_attach(const struct amqp_value *performative, struct attach *ret)
     ret->receive_mode = amqp_next_uint(&f, RECEIVE_FIRST);
     struct amqp_value source = amqp_next_of(&f, AMQP_LIST);
     struct amqp_value target = amqp_next_of(&f, AMQP_LIST);
-    ret->ours = ret->is_producer ? target : source;
+    ret->ours =
+        amqp_terminus_read(ret->is_producer ? &target : &source, !ret->is_producer);
     ret->theirs = ret->is_producer ? source : target;
     amqp_skip(&f, 2); /* unsettled, incomplete-unsettled */
     ret->delivery_count = amqp_next_uint(&f, 0);
     ret->max_message_bytes = amqp_next_of(&f, AMQP_UNSIGNED).number;
+    amqp_skip(&f, 1); /* offered-capabilities */
+    struct amqp_value desired = amqp_next(&f);
+    ret->desired_capabilities = amqp_capabilities_read(&desired);
+    ret->properties = amqp_next(&f);
     f.is_bad = f.is_bad || ret->name.type != AMQP_STRING;
     return f;
 }
 
 /* --- Attach reply --- */
 
-/* Writes the server's terminus. It describes the queue's real behaviour and does not
- * echo the options that the client requested. */
-static void
-put_our_end(struct bytes *out,
-            const struct amqp_link *link,
-            const struct attach *attach)
+/* Returns the server's terminus for the reply. It describes what the server really does,
+ * and therefore includes only those of the client's requests that were granted. */
+static struct amqp_terminus
+reply_terminus(const struct amqp_link *link, const struct amqp_attach *attach)
 {
-    struct amqp_fields f = amqp_fields_of(&attach->ours);
-    size_t list = amqp_begin_list(out, link->is_producer ? AMQP_TARGET : AMQP_SOURCE);
-    amqp_put_string(out, amqp_next(&f).data); /* address */
-    if (!link->is_producer) {
-        amqp_put_nulls(out, 5);
-        amqp_put_symbol(out, "move"); /* distribution-mode */
-    }
-    amqp_end(out, list, link->is_producer ? 1 : 7);
+    struct amqp_terminus t = {
+        .descriptor = attach->ours.descriptor,
+        .address = attach->ours.address,
+        .capabilities = attach->ours.capabilities &
+                        (link->is_topic ? AMQP_CAP_TOPIC : AMQP_CAP_QUEUE),
+    };
+    t.distribution_mode = (struct amqp_value){.type = AMQP_SYMBOL,
+                                              .encoded = slice_from_text(ENCODED_MOVE)};
+    return t;
 }
 
 static void
 send_attach_reply(struct amqp *a,
                   struct amqp_link *link,
-                  const struct attach *attach,
+                  const struct amqp_attach *attach,
                   struct amqp_error error)
 {
+    const struct amqp_terminus ours = reply_terminus(link, attach);
     struct amqp_frame f = amqp_frame_begin(a, link->session, AMQP_ATTACH);
     amqp_put_value(f.out, &attach->name);
     amqp_put_uint(f.out, attach->handle);
@@ -86,7 +78,7 @@ send_attach_reply(struct amqp *a,
     if (link->is_producer)
         amqp_put_value(f.out, &attach->theirs);
     if (error.condition == NULL)
-        put_our_end(f.out, link, attach);
+        amqp_put_terminus(f.out, &ours);
     else
         amqp_put_nulls(f.out, 1);
     if (link->is_producer) {
@@ -95,9 +87,12 @@ send_attach_reply(struct amqp *a,
     } else {
         amqp_put_value(f.out, &attach->theirs);
         amqp_put_nulls(f.out, 2);
-        amqp_put_uint(f.out, 0); /* initial-delivery-count */
+        amqp_put_uint(f.out, 0);  /* initial-delivery-count */
+        amqp_put_nulls(f.out, 1); /* max-message-size */
     }
-    amqp_frame_end(&f, link->is_producer ? 11 : 10);
+    amqp_put_capabilities(f.out,
+                          attach->desired_capabilities & AMQP_OFFERED_CAPABILITIES);
+    amqp_frame_end(&f, 12);
     if (f.out->size - f.begin > a->max_frame_bytes) {
         f.out->size = f.begin;
         amqp_close(
@@ -114,7 +109,7 @@ amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct reply *
 {
     struct slice stored = blob_slice(link->attach);
     struct amqp_value performative;
-    struct attach attach;
+    struct amqp_attach attach;
     /* This cannot fail, because the performative was parsed before. */
     (void)!amqp_read(&stored, &performative);
     (void)read_attach(&performative, &attach);
@@ -133,52 +128,41 @@ amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct reply *
 
 /* --- Attach request --- */
 
+/* Returns an error if the client requests a feature that the link does not have. */
 static struct amqp_error
-read_address(struct slice address, struct amqp_link *link, struct slice *ret_name)
+check_features(const struct amqp_attach *attach)
 {
-    link->is_topic = name_is_topic(address);
-    if (!(link->is_topic || slice_begins_with(address, "queues/")) ||
-        address.size == PREFIX_BYTES)
-        return AMQP_ERROR_OF("not-found",
-                             "The address must be queues/NAME or topics/NAME.");
-    struct slice name =
-        slice_of(address.data + PREFIX_BYTES, address.size - PREFIX_BYTES);
-    if (name.size > (link->is_topic ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES) ||
-        memchr(name.data, 0, name.size) != NULL || name_is_topic(name))
-        return amqp_error_of(FAILURE_NAME);
-    *ret_name = link->is_topic ? address : name;
-    return AMQP_NO_ERROR;
-}
-
-/* Sets *ret_name to the stored name of the addressed queue or topic, borrowed from the attach frame. Returns an error if the address
- * is invalid or the client requests an unsupported feature. */
-static struct amqp_error
-read_our_end(const struct attach *attach,
-             struct amqp_link *link,
-             struct slice *ret_name)
-{
-    struct amqp_fields f = amqp_fields_of(&attach->ours);
-    if (attach->ours.descriptor == AMQP_COORDINATOR)
+    const struct amqp_terminus *t = &attach->ours;
+    if (t->descriptor == AMQP_COORDINATOR)
         return AMQP_ERROR_OF("not-implemented", "Transactions are not supported.");
     if (attach->receive_mode != RECEIVE_FIRST)
         return AMQP_ERROR_OF("not-implemented", "The rcv-settle-mode must be first.");
-    struct amqp_value address = amqp_next(&f);
-    amqp_skip(&f, 3); /* durable, expiry-policy, timeout */
-    if (amqp_next_bool(&f))
+    if (t->is_dynamic)
         return AMQP_ERROR_OF("not-implemented", "Dynamic nodes are not supported.");
-    if (!link->is_producer) {
-        amqp_skip(&f, 1); /* dynamic-node-properties */
-        struct amqp_value mode = amqp_next(&f);
-        if (mode.type != AMQP_NULL && !amqp_is_text(&mode, "move"))
-            return AMQP_ERROR_OF("invalid-field",
-                                 "The distribution-mode must be move.");
-        if (amqp_next_of(&f, AMQP_MAP).number > 0)
-            return AMQP_ERROR_OF("not-implemented",
-                                 "Filters and selectors are not supported.");
-    }
-    if (f.is_bad)
+    if (t->distribution_mode.type != AMQP_NULL &&
+        !amqp_is_text(&t->distribution_mode, "move"))
+        return AMQP_ERROR_OF("invalid-field", "The distribution-mode must be move.");
+    if (t->filters.number > 0)
+        return AMQP_ERROR_OF("not-implemented",
+                             "Filters and selectors are not supported.");
+    if (t->is_malformed)
         return AMQP_ERROR_OF("decode-error", "The source or target is malformed.");
-    return read_address(address.data, link, ret_name);
+    return AMQP_NO_ERROR;
+}
+
+/* Resolves the link's address into *ret_address and sets the link's options. Returns an
+ * error if the client requests an unsupported feature or the address is invalid. */
+static struct amqp_error
+resolve(const struct amqp_attach *attach,
+        struct amqp_link *link,
+        struct amqp_address *ret_address)
+{
+    struct amqp_error address_error = amqp_address_parse(
+        attach->ours.address, attach->ours.capabilities & AMQP_CAP_TOPIC, ret_address);
+    link->options = ret_address->options;
+    link->is_topic = ret_address->is_topic;
+    struct amqp_error error = check_features(attach);
+    return error.condition != NULL ? error : address_error;
 }
 
 struct amqp_error
@@ -231,6 +215,7 @@ send_broker_login(struct amqp *a,
     fields->verdict = link->verdict;
     fields->may_create = a->context->options.may_create;
     fields->is_presettled = link->is_presettled;
+    fields->options = link->options;
     /* A presettled message needs no acknowledgement, so it counts against its queue's
      * limits until the broker learns that it was sent. A link with presettled
      * deliveries must therefore report each one that it sends. */
@@ -258,7 +243,7 @@ amqp_on_attach(struct amqp *a,
                struct amqp_session *session,
                const struct amqp_value *performative)
 {
-    struct attach attach;
+    struct amqp_attach attach;
     struct amqp_fields f = read_attach(performative, &attach);
     if (!amqp_check_fields(a, &f))
         return;
@@ -276,8 +261,9 @@ amqp_on_attach(struct amqp *a,
         link->delivery_count = attach.delivery_count;
     else
         link->max_message_bytes = attach.max_message_bytes;
-    struct slice name = {NULL, 0};
-    error = read_our_end(&attach, link, &name);
+    struct amqp_address address;
+    error = resolve(&attach, link, &address);
+    struct slice name = amqp_address_name(&address);
     if (error.condition == NULL && !is_permitted(a, link, name))
         error = amqp_link_denial(link);
     if (error.condition == NULL)

@@ -1,6 +1,7 @@
 # The AMQP 1.0 protocol. internal.h describes the files.
 noinst_LIBRARIES += src/protocol/amqp/libamqp.a
 src_protocol_amqp_libamqp_a_SOURCES = \
+	src/protocol/amqp/address.c src/protocol/amqp/address.h \
 	src/protocol/amqp/amqp.c src/protocol/amqp/amqp.h \
 	src/protocol/amqp/attach.c \
 	src/protocol/amqp/consumer.c \
@@ -13,4 +14,5 @@ src_protocol_amqp_libamqp_a_SOURCES = \
 	src/protocol/amqp/message.c src/protocol/amqp/message.h \
 	src/protocol/amqp/outcome.c \
 	src/protocol/amqp/producer.c \
-	src/protocol/amqp/session.c
+	src/protocol/amqp/session.c \
+	src/protocol/amqp/terminus.c src/protocol/amqp/terminus.h

@@ -56,9 +56,6 @@ put_error(struct bytes *out, struct amqp_error error)
 void
 amqp_send_open(struct amqp *a)
 {
-    /* Without this capability, JMS clients refuse to send a message with a delivery
-     * delay. */
-    static const char *const offered[] = {"DELAYED_DELIVERY"};
     struct amqp_frame f = amqp_frame_begin(a, NULL, AMQP_OPEN);
     amqp_put_string(f.out, slice_from_text("holdfast")); /* container-id */
     amqp_put_nulls(f.out, 1);                            /* hostname */
@@ -66,7 +63,7 @@ amqp_send_open(struct amqp *a)
     amqp_put_ushort(f.out, LIMIT_AMQP_SESSIONS - 1);
     amqp_put_uint(f.out, a->context->options.idle_ms);
     amqp_put_nulls(f.out, 2); /* locales */
-    amqp_put_symbols(f.out, offered, 1);
+    amqp_put_capabilities(f.out, AMQP_OFFERED_CAPABILITIES);
     amqp_frame_end(&f, 8);
 }
 

@@ -21,15 +21,21 @@
 #define HF_PROTOCOL_AMQP_INTERNAL_H
 
 #include "base/tree.h"
+#include "protocol/amqp/address.h"
 #include "protocol/amqp/amqp.h"
 #include "protocol/amqp/encode.h"
 #include "protocol/amqp/error.h"
+#include "protocol/amqp/terminus.h"
 
 #define AMQP_FRAME_HEADER_BYTES 8 /* Also the size of a protocol header. */
 #define AMQP_MIN_FRAME_BYTES    512
 /* The server's session windows are effectively unlimited. Link credit and TCP provide
  * flow control. */
 #define AMQP_WINDOW             INT32_MAX
+
+/* The capabilities that the server offers in its open frame, and in an attach reply if the
+ * client desires them. JMS clients refuse to use a feature whose capability is missing. */
+#define AMQP_OFFERED_CAPABILITIES (AMQP_CAP_DELAYED_DELIVERY)
 
 /* A connection passes through HEADER, SASL, HEADER, OPENING and OPEN. Without SASL, it
  * skips the first two phases. */
@@ -63,6 +69,22 @@ struct amqp_transfer {
     bool is_resumed;
 };
 
+/* A parsed attach performative. Its values are borrowed from the frame. */
+struct amqp_attach {
+    struct amqp_value name;
+    uint32_t handle;
+    bool is_producer;
+    uint32_t send_mode;
+    uint32_t receive_mode;
+    /* The server's terminus: a producer's target or a consumer's source. */
+    struct amqp_terminus ours;
+    struct amqp_value theirs; /* The client's terminus. */
+    uint32_t delivery_count;
+    uint64_t max_message_bytes;
+    uint32_t desired_capabilities; /* A mask of AMQP_CAP_* bits. */
+    struct amqp_value properties;
+};
+
 /* A producer or consumer link. Its states are:
  *
  *   attaching ──broker replies──► attached ──client detaches──► (freed)
@@ -78,7 +100,8 @@ struct amqp_link {
     struct blob *attach;
     struct amqp_error error; /* Set if the link is failing or detached. */
     bool is_detached;
-    bool is_topic; /* True if the address begins with "topics/". */
+    uint16_t options; /* A mask of enum link_option. */
+    bool is_topic;    /* True if the address names a topic. */
     bool is_producer;
     bool is_presettled;
     /* True if the client requested a flow frame while the link was attaching. */
@@ -166,6 +189,8 @@ struct amqp {
     /* The client's container id, and the product and version from its open frame. */
     char client_name[IDENTITY_NAME_BYTES + 1];
     char client_library[IDENTITY_LIBRARY_BYTES + 1];
+    uint32_t
+        desired_capabilities; /* The AMQP_CAP_* bits from the client's open frame. */
     uint32_t max_frame_bytes; /* The size limit for frames to the client. */
     /* The interval between heartbeats to the client, or 0 if the client does not want
      * any. */

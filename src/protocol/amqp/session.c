@@ -60,7 +60,9 @@ on_open(struct amqp *a, struct amqp_fields *f)
     uint32_t idle_ms = amqp_next_uint(f, 0);
     if (!amqp_check_fields(a, f))
         return;
-    amqp_skip(f, 4); /* The locales and the capabilities. */
+    amqp_skip(f, 3); /* The locales and offered-capabilities. */
+    struct amqp_value desired = amqp_next(f);
+    a->desired_capabilities = amqp_capabilities_read(&desired);
     read_library(a, amqp_next(f));
     if (frame_bytes < AMQP_MIN_FRAME_BYTES)
         /* Every peer must accept frames of this size. */

@@ -1,0 +1,34 @@
+/* Defines the options in which AMQP links differ. The form of a link's address selects a
+ * set of options from the table in protocol/amqp/address.c. The set is a bit mask that
+ * travels to the leader in link_fields.options, and to each later leader in
+ * reattach_state.link_options. */
+#ifndef HF_RPC_LINK_OPTIONS_H
+#define HF_RPC_LINK_OPTIONS_H
+
+enum link_option {
+    /* Outcomes have the meaning that section 3.4 of the AMQP standard gives them. Without
+     * this option, every return of a message counts as a failed delivery and moves the
+     * message to the back of the queue. */
+    LINK_STANDARD_OUTCOMES = 1 << 0,
+    /* The client may request any sender and receiver settle mode. */
+    LINK_ALL_SETTLE_MODES = 1 << 1,
+    /* A message may have an AmqpSequence body and any subject, and its
+     * absolute-expiry-time applies. */
+    LINK_STANDARD_MESSAGES = 1 << 2,
+    /* The queue's max-subscriber-capacity does not limit the unsettled deliveries. */
+    LINK_MANY_UNSETTLED = 1 << 3,
+    /* Transfers and outcomes may be part of a transaction. */
+    LINK_TRANSACTIONS = 1 << 4,
+    /* A consumer may request the distribution mode "copy". */
+    LINK_BROWSING = 1 << 5,
+    /* A consumer may have a JMS selector. */
+    LINK_SELECTORS = 1 << 6,
+    /* The messages that have one group-id go to one consumer. */
+    LINK_MESSAGE_GROUPS = 1 << 7,
+    /* A topic is created on first use, and a consumer may subscribe to it. */
+    LINK_JMS_TOPICS = 1 << 8,
+};
+
+#define LINK_OPTIONS_ALL ((LINK_JMS_TOPICS << 1) - 1)
+
+#endif
