@@ -497,7 +497,7 @@ test("an error names its cause and the fix", () => {
   const there = (url, ca = cluster.info.ca) => error("stats", "live", "--url", url, "--ca", ca, "--login-file", logins);
   assert.match(there(cluster.info.url, join(cluster.dir, "cluster-ca.pem")), /cluster-ca\.pem did not issue the server's certificate: the issuer is 'Holdfast CA ca'/);
   assert.match(there(`wss://${clusterPort}/`), /the cluster port of a node.*websocket-listen/);
-  assert.match(there(`${cluster.info.url}queues/demo`), /demo: the path is not a queue name/);
+  assert.match(there(`${cluster.info.url}queues/demo`), /demo: the path is not the name of a queue or topic/);
   assert.match(there("wss://127.0.0.1:1/,wss://127.0.0.1:2/"), /^127\.0\.0\.1:1, 127\.0\.0\.1:2: Connection refused$/);
   assert.match(error("stats", "live", "--context", "nowhere"), /there is no context 'nowhere'/);
   assert.match(error("stats", "live", ...wss(), "--login-file", cluster.info.ca), /ca\.pem: the file contains no login/);
