@@ -195,6 +195,8 @@ bound_seen(struct sim *s, enum bound_queue queue, const struct api_message *m)
                    m->fields.is_replayed ? ", replayed" : "");
     p->is_committed = true;
     s->counts.of_bindings++;
+    /* A move to or from BOUND_DEAD merges a replayed copy with the original. */
+    copies->is_excused |= m->fields.is_replayed && queue <= BOUND_SMALL;
     if (copies->is_excused || m->fields.is_replayed)
         return NULL;
     s->counts.bindings_checked++;
