@@ -1,0 +1,5 @@
+module program
+
+go 1.25
+
+require gocloud.dev v0.49.0

@@ -1,0 +1,30 @@
+<!-- Maven only fetches these libraries. ../install compiles the program. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <parent>
+    <groupId>org.springframework.boot</groupId>
+    <artifactId>spring-boot-starter-parent</artifactId>
+    <version>3.5.16</version>
+    <relativePath/>
+  </parent>
+  <groupId>holdfast</groupId>
+  <artifactId>spring-cloud-aws</artifactId>
+  <version>0</version>
+  <dependencies>
+    <!-- Spring Cloud AWS unwraps SNS envelopes only if the application has an ObjectMapper, which this starter adds. -->
+    <dependency>
+      <groupId>org.springframework.boot</groupId>
+      <artifactId>spring-boot-starter-json</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>io.awspring.cloud</groupId>
+      <artifactId>spring-cloud-aws-starter-sns</artifactId>
+      <version>3.4.2</version>
+    </dependency>
+    <dependency>
+      <groupId>io.awspring.cloud</groupId>
+      <artifactId>spring-cloud-aws-starter-sqs</artifactId>
+      <version>3.4.2</version>
+    </dependency>
+  </dependencies>
+</project>
