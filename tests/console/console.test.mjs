@@ -415,6 +415,14 @@ describe("the console", () => {
     await until(() => search.show().topic === "films");
   });
 
+  it("shows the tags of a queue as text", async () => {
+    newQueue("tagged");
+    ctl("queue", "tag", "tagged", "team=<b>billing</b>", `${"long".repeat(32)}=${"value".repeat(50)}`);
+    await tab.visit("queue/tagged", "<b>billing</b>");
+    await tab.examineIfFull("tags");
+    ctl("queue", "delete", "tagged", "--yes");
+  });
+
   it("creates, rotates and revokes a key, and shows the actor in the audit log", async () => {
     const rules = () => ctl("key", "list").keys.find((key) => key.id === "shop")?.allow;
     await tab.visit("access", "You are signed in with this key");
