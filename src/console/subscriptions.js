@@ -28,7 +28,11 @@ export const subscriptionNotes = (row) => [
 export const subscriptionFields = () => [
   field("Kind filter", { name: "kinds" }, "For example, article,photo. Leave empty to receive all kinds."),
   field("Subject prefix", { name: "prefix" }, "For example, news/sport. Leave empty to receive all subjects."),
-  field("SNS filter policy", { name: "policy" }, 'For example, {"region":["eu"]}. Use it instead of the filters above.'),
+  field(
+    "SNS filter policy",
+    { name: "policy" },
+    'For example, {"region":["eu"]}. Use it instead of the filters above.',
+  ),
   h(
     "div.pair",
     selectField("Policy scope", { name: "policy-scope" }, ["attributes", "body"]),

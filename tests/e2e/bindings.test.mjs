@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { until } from "./lib.mjs";
 import { scrape, value } from "./monitoring.mjs";
+import { HttpConnection, sqsRequest } from "./sqs_smq.mjs";
 import { byKey, EARLY, holdfastctl, numbered, Topics } from "./subscriptions.mjs";
 
 const DENIED = 660;
@@ -98,7 +99,7 @@ test("a paused subscription catches up in order, while the queue's other subscri
 
 for (const isDedicated of [false, true]) {
   const name = isDedicated ? "dedicated" : "plain";
-  test(`D3 D8 R1 R2 R4 a ${name} queue dead-letters and redrives the messages of both topics`, async () => {
+  test(`D5 D8 R1 R2 R4 a ${name} queue dead-letters and redrives the messages of both topics`, async () => {
     const queue = `dead-${name}`;
     const topics = await withTwoTopics(queue, { isDedicated });
     for (const topic of topics) await t.publish(topic, texts(`${topic}-1`, `${topic}-2`));
@@ -188,6 +189,27 @@ test("L4 a delegate cannot take control of a dedicated queue through a topic of 
     { cmd: "subscription set", settings: { "max-replays-per-day": 0 } },
     { cmd: "subscription delete" },
   ]) assert.equal(await codeOf(delegate, { ...request, name: "lent" }), DENIED, request.cmd);
+});
+
+test("a subscription without a queue is reported, and a replay recovers its messages after the queue is created", async () => {
+  await run("topic create early");
+  const subscribe = { Action: "Subscribe", Protocol: "sqs", TopicArn: "arn:aws:sns:local:000000000000:early", Endpoint: "arn:aws:sqs:local:000000000000:late" };
+  const { nodes, access_key } = t.cluster.info;
+  const response = await HttpConnection.once(nodes[0].sqs, sqsRequest(access_key, undefined, String(new URLSearchParams(subscribe)), { service: "sns" }));
+  assert.equal(response.status, 200, response.text);
+  await t.publish("early", texts("unseen"));
+  const shown = await run("subscription show late");
+  assert.deepEqual([shown.topic, shown.queue_missing, shown.missed, shown.form], ["early", true, 1, "sns"]);
+  assert.equal((await run("topic inspect early")).subscriptions[0].queue_missing, true);
+  await until(async () => (await run("problem list")).problems.some((p) => p.kind === "queue-missing" && p.queue === "topics/early"));
+  await t.refused(4, /the queue late does not exist/, `replay start --subscription late --from ${EARLY}`);
+  const file = join(t.cluster.dir, "early.backup");
+  assert.deepEqual((await t.json("backup --queue topics/early", file)).queues.map((q) => q.queue), ["topics/early"]);
+
+  await run("subscription set late --form raw");
+  await run("queue create late");
+  await run(`replay start --subscription late --from ${EARLY}`);
+  assert.deepEqual(bodies(await t.consume("late", 1)), ["unseen"]);
 });
 
 test("a backup of one queue includes all its topics with their archives", async () => {

@@ -54,15 +54,18 @@ test("a declaration creates a queue without passwords, and never changes an exis
   succeeds(await (await open("jobs")).ask({ username, password, role: "publisher", queuetype: "distribute" }));
 });
 
-test("topics and subscriptions can be declared, but not under the name of another kind", async () => {
+test("topics and subscriptions can be declared, and only a topic may have the name of a queue", async () => {
   const c = await control();
   refused(await declare(c, "subscription", "cms", { topic: "news" }), 630);
   assert.equal((await result(declare(c, "topic", "news"))).created, true);
   assert.equal((await result(declare(c, "subscription", "cms", { topic: "news", kinds: "a" }))).created, true);
   assert.deepEqual(await result(declare(c, "subscription", "cms", { topic: "other", kinds: "b", prefix: "" })),
     { created: false, differences: { topic: "news", kinds: "a" } });
-  refused(await declare(c, "queue", "news"), 633);
-  refused(await declare(c, "topic", "cms"), 633);
+  refused(await declare(c, "queue", "cms"), 633);
+  assert.equal((await result(declare(c, "queue", "news"))).created, true);
+  assert.equal((await result(declare(c, "topic", "cms"))).created, true);
+  for (const created of [true, false])
+    assert.deepEqual(await result(c.ask({ cmd: "subscription bind", name: "news", topic: "news" })), { created, differences: {} });
   refused(await declare(c, "queue", "no spaces"), 621);
   refused(await declare(c, "queue", "odd", { settings: { "max-retrys": 1 } }), 661);
 });

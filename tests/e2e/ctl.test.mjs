@@ -204,6 +204,7 @@ function calls() {
     ["replay start", ["--subscription", "s", "--from", "1h ago"]], ["replay list"], ...["show", "watch", "cancel"].map((verb) => [`replay ${verb}`, [id], EXIT.notFound]),
     ["archive status"], ["archive verify"], ["archive find", ["t"]], ["archive drop", ["0000000099-00000000000000000000.seg", "--yes"], EXIT.notFound],
     ["backlog status"], ["backlog drop", ["0000000099-00000000000000000000.seg", "--yes"], EXIT.notFound],
+    ["subscription bind", ["demo", "--topic", "t"]], ["subscription unbind", ["demo", "--yes"]],
     ["subscription delete", ["s", "--yes"]], ["topic delete", ["t", "--yes"]],
     ["key create", ["json", "--allow", "*:inspect"]], ["key set", ["json", "max-links=5"]], ["key show", ["json"]],
     ["key list"], ["key self", [], EXIT.usage], ["problems"], ["key rotate", ["json", "--yes"]], ["key delete", ["json", "--yes"]],

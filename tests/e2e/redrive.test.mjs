@@ -33,7 +33,7 @@ test("D1 each subscription has its own dead letters, which the dlq commands find
   assert.match((await t.ctl("dlq list --queue d1")).out, /nack +\d\d-\d\d \d\d:\d\d.*\n.*no such author/);
   assert.match((await t.ctl(`dlq get ${ids[0]} --queue d1`)).out, /deliveries +1\nreason +nack\ndead since +.* UTC\nfailure +.*no such author.*\n\n0/);
   assert.equal((await t.json(`msg history ${ids[0]} --queue d1`)).state, "dead");
-  assert.match((await t.ctl("top --count 1")).out, /^d1-topic +- +- +- .*\nd1 +0 +0 +5 /m);
+  assert.match((await t.ctl("top --count 1")).out, /^topics\/d1-topic +- +- +- .*\nd1 +0 +0 +5 /m);
 
   await t.json(`dlq delete ${ids[0]} --queue d1 --yes`);
   const purged = async (...more) => (await t.json("dlq purge --queue d1 --yes", ...more)).purged;
