@@ -125,6 +125,9 @@ api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
         unsigned code = check(q, &request->send[i]);
         size_bytes += code == 0 ? request->send[i].publish.body->size : 0;
         request->results[i].code = (uint16_t)code;
+        if (code == FAILURE_BODY_SIZE)
+            request->results[i].max_bytes =
+                (uint32_t)q->settings[SETTING_MAX_MESSAGE_BYTES];
         if (code != 0 && is_atomic) {
             rejections_add(b, lq->queue, code, request->entries);
             api_refuse(b, request, code);

@@ -159,6 +159,8 @@ struct api_result {
     uint64_t sequence;
     uint64_t until_ms; /* The end of the delay for SEND, or of the lease for EXTEND. */
     uint32_t lease;    /* The new lease number, for EXTEND with API_RENEWS. */
+    uint32_t
+        max_bytes; /* The queue's max-message-bytes, if `code` is FAILURE_BODY_SIZE. */
 };
 
 /* An API request and its reply. In a RECEIVE request, the arrays `handles`,

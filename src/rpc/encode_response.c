@@ -275,6 +275,8 @@ code_result(struct codec *c,
         return;
     CODE_ID(c, r->id);
     CODE(c, r->sequence);
+    if (r->code == FAILURE_BODY_SIZE)
+        CODE(c, r->max_bytes);
 }
 
 static void

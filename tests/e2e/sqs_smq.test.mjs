@@ -127,6 +127,7 @@ test("a FIFO batch with an invalid entry stores nothing", async () => {
   const entry = (Id, more) => ({ Id, MessageBody: Id, MessageGroupId: "g", MessageDeduplicationId: Id, ...more });
   for (const invalid of [{ MessageDeduplicationId: undefined }, { MessageBody: "x".repeat(1025) }, { MessageBody: "\0" }, { DelaySeconds: 1 }])
     assert.equal((await sqs(1, "SendMessageBatch", { QueueUrl, Entries: [entry("a"), entry("b", invalid), entry("c")] })).status, 400);
+  assert.match((await sqs(1, "SendMessageBatch", { QueueUrl, Entries: [entry("a"), entry("b", { MessageBody: "x".repeat(1025) })] })).message, /1024 bytes/);
   assert.equal((await sqs(1, "ReceiveMessage", { QueueUrl })).Messages, undefined);
 });
 

@@ -30,7 +30,9 @@ batch_check(const struct sqs_input *in)
     if (in->has_more_entries)
         return sqs_refuse(FAULT_BATCH_COUNT, NULL);
     if (in->entry_count == 0)
-        return sqs_refuse(FAULT_EMPTY_BATCH, NULL);
+        return sqs_refusef(FAULT_EMPTY_BATCH,
+                           "The batch must have at least one %sRequestEntry.",
+                           sqs_action_name(in->action));
     for (unsigned i = 0; i < in->entry_count; i++) {
         struct slice id = in->entries[i]->id;
         if (!is_id(id))
@@ -97,19 +99,25 @@ is_delete(const struct response_state *b)
            b->saved.action == SQS_DELETE_MESSAGE_BATCH;
 }
 
-/* Returns the SQS error for the failure code of one batch entry. Deleting a message
+/* Returns the SQS error for the result of one batch entry. Deleting a message
  * that no longer exists counts as success. Deleting with an expired receipt handle is
  * an error, because the message stays in the queue. */
 static struct sqs_error
-error_of_result(const struct response_state *b, uint16_t code)
+error_of_result(const struct response_state *b, const struct api_result *result)
 {
+    uint16_t code = result->code;
+    if (code == FAILURE_BODY_SIZE)
+        return sqs_refusef(FAULT_PARAMETER,
+                           "The message must not exceed %u bytes, which is the queue's "
+                           "MaximumMessageSize.",
+                           result->max_bytes);
     if (is_delete(b) && code == FAILURE_GONE)
         return sqs_no_error();
     if (is_delete(b) && code == FAILURE_NO_LEASE)
         return sqs_refuse(
             FAULT_PARAMETER,
-            "The message was not deleted, because the ReceiptHandle has "
-            "expired. Use the handle of the latest receive, and delete the "
+            "The message was not deleted, because the receipt handle has "
+            "expired. Use the ReceiptHandle of the latest receive, and delete the "
             "message or extend its visibility before the timeout.");
     return fault_of_code(code);
 }
@@ -159,7 +167,7 @@ put_list(struct response_state *b, const struct api_request *api_request, bool i
         struct sqs_error error = saved.error;
         size_t mine = at;
         if (error.fault == FAULT_NONE)
-            error = error_of_result(b, api_request->results[at++].code);
+            error = error_of_result(b, &api_request->results[at++]);
         if ((error.fault == FAULT_NONE) != is_valid)
             continue;
         if (count++ == 0)
@@ -180,15 +188,20 @@ struct sqs_error
 batch_respond(struct response_state *b, struct api_request *api_request)
 {
     struct saved_entry saved;
-    if (api_request != NULL && api_request->code != 0)
+    if (api_request != NULL && api_request->code != 0) {
+        /* If one entry has caused the rejection of a FIFO batch, its result has the details. */
+        for (unsigned i = 0; is_send(b) && i < api_request->entries; i++)
+            if (api_request->results[i].code == api_request->code)
+                return error_of_result(b, &api_request->results[i]);
         return fault_of_code(api_request->code);
+    }
     if (sqs_action_is_batch(b->saved.action)) {
         put_list(b, api_request, true);
         put_list(b, api_request, false);
         return sqs_no_error();
     }
     assert(api_request != NULL && b->more.size == sizeof(saved));
-    struct sqs_error error = error_of_result(b, api_request->results[0].code);
+    struct sqs_error error = error_of_result(b, &api_request->results[0]);
     if (error.fault != FAULT_NONE || !is_send(b))
         return error;
     memcpy(&saved, b->more.data, sizeof(saved));

@@ -29,6 +29,8 @@ static const struct fault_info table[FAULT_COUNT] = {
         "The access key does not have permission for this action on this queue."},
     [FAULT_ACTION] = {"InvalidAction", "InvalidAction", 400,
         "The action is unknown or not supported."},
+    [FAULT_NO_ACTION] = {"UnknownOperationException", "UnknownOperationException", 404,
+        "The request has no Action parameter."},
     [FAULT_SERIALIZATION] = {"SerializationException", "SerializationException", 400,
         "The request is not a JSON object, or a member has the wrong type."},
     [FAULT_PARAMETER] = {"InvalidParameterValueException", "InvalidParameterValue", 400,

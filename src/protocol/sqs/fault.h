@@ -19,6 +19,7 @@ enum sqs_fault {
     FAULT_DENIED,
     /* Request errors. */
     FAULT_ACTION,
+    FAULT_NO_ACTION,
     FAULT_SERIALIZATION,
     FAULT_PARAMETER,
     FAULT_MISSING,

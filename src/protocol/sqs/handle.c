@@ -1,12 +1,16 @@
-/* Encodes a receipt handle's 24 bytes as 32 characters of URL-safe base64. */
+/* Encodes a receipt handle's 24 bytes as 32 characters of URL-safe base64, and a task handle as
+ * JSON in standard base64. */
 #include "protocol/sqs/handle.h"
 
 #include "base/crc32c.h"
+#include "base/json_walk.h"
 #include "base/text.h"
+#include "protocol/sqs/internal.h"
 
 #include <string.h>
 
-#define HANDLE_BYTES (UUID_SIZE + 4 + 4)
+#define HANDLE_BYTES    (UUID_SIZE + 4 + 4)
+#define TASK_TEXT_BYTES 1024 /* The longest task handle that is parsed. */
 
 _Static_assert(HANDLE_BYTES / 3 * 4 == HANDLE_TEXT_BYTES, "no padding");
 
@@ -54,21 +58,44 @@ handle_parse(struct slice text, struct slice queue, struct api_receipt_handle *r
 }
 
 void
-task_format(const struct uuid *id, const char *queue, struct bytes *out)
+task_format(const struct uuid *id, struct slice source_arn, struct bytes *out)
 {
     char text[UUID_TEXT_SIZE];
+    struct bytes json = {0};
     uuid_format(id, text);
-    bytes_put(out, text, sizeof(text));
-    bytes_put_u8(out, ':');
-    bytes_put_text(out, queue);
+    bytes_printf(&json, "{\"taskId\":\"%.*s\",\"sourceArn\":\"", UUID_TEXT_SIZE, text);
+    json_escape(&json, source_arn);
+    bytes_put_text(&json, "\"}");
+    base64_encode(slice_of(json.data, json.size),
+                  bytes_extend(out, base64_encoded_size(json.size)));
+    bytes_fini(&json);
 }
 
 enum status
-task_parse(struct slice text, struct uuid *ret_id, struct slice *ret_queue)
+task_parse(struct slice text, struct task_handle *ret)
 {
-    if (text.size <= UUID_TEXT_SIZE + 1 || text.data[UUID_TEXT_SIZE] != ':')
+    uint8_t decoded[TASK_TEXT_BYTES];
+    struct bytes json = {.data = decoded, .capacity = sizeof(decoded)};
+    struct slice id = {NULL, 0}, queue = {NULL, 0};
+    struct json_walk walk;
+    struct json_item item;
+    if (text.size == 0 || text.size > TASK_TEXT_BYTES ||
+        base64_decode(text, &json) != ST_OK)
         return ST_INVALID;
-    *ret_queue =
-        slice_of(text.data + UUID_TEXT_SIZE + 1, text.size - UUID_TEXT_SIZE - 1);
-    return uuid_parse(slice_of(text.data, UUID_TEXT_SIZE), ret_id);
+    json_walk_begin(&walk, slice_of(json.data, json.size));
+    if (!json_walk_next(&walk, &item) || item.type != JSON_OBJECT)
+        return ST_INVALID;
+    while (json_walk_next(&walk, &item)) {
+        if (item.type != JSON_STRING)
+            return ST_INVALID;
+        if (slice_equal(item.key, slice_from_text("taskId")))
+            id = item.raw;
+        else if (slice_equal(item.key, slice_from_text("sourceArn")))
+            queue = sqs_arn_queue(item.raw);
+    }
+    if (!json_walk_is_done(&walk) || queue.size == 0 || queue.size > API_NAME_BYTES)
+        return ST_INVALID;
+    ret->queue_size = (uint8_t)queue.size;
+    memcpy(ret->queue, queue.data, queue.size);
+    return uuid_parse(id, &ret->id);
 }

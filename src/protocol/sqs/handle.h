@@ -23,13 +23,18 @@ enum status handle_parse(struct slice text,
                          struct slice queue,
                          struct api_receipt_handle *ret) MUST_USE;
 
-/* Appends the handle of a move task, which is the task id, a colon and the name of the
- * source queue. */
-void task_format(const struct uuid *id, const char *queue, struct bytes *out);
+/* The contents of a move task's handle. */
+struct task_handle {
+    struct uuid id;
+    uint8_t queue_size;
+    char queue[API_NAME_BYTES]; /* The name of the source queue. */
+};
 
-/* Parses a task handle. *ret_queue is borrowed from text. Returns ST_INVALID if the
- * handle is malformed. */
-enum status
-task_parse(struct slice text, struct uuid *ret_id, struct slice *ret_queue) MUST_USE;
+/* Appends the handle of a move task. It has Amazon's format, which is a JSON object with the members
+ * taskId and sourceArn in base64. */
+void task_format(const struct uuid *id, struct slice source_arn, struct bytes *out);
+
+/* Parses a task handle. Returns ST_INVALID if it is malformed. */
+enum status task_parse(struct slice text, struct task_handle *ret) MUST_USE;
 
 #endif

@@ -116,7 +116,11 @@ input_find_action(struct sqs_input *in, struct slice name)
            !slice_equal(name, slice_of(actions[i].name, actions[i].name_size)))
         i++;
     in->action = (enum sqs_action)i;
-    return i < SQS_ACTION_COUNT ? sqs_no_error() : sqs_refuse(FAULT_ACTION, NULL);
+    return i < SQS_ACTION_COUNT
+               ? sqs_no_error()
+               : sqs_refusef(FAULT_ACTION,
+                             "The action '%.*s' is unknown or not supported.",
+                             SQS_SHOWN(name));
 }
 
 const struct member *

@@ -140,7 +140,7 @@ void input_fini(struct sqs_input *in);
 struct sqs_error input_read_json(struct sqs_input *in, const struct http_request *r);
 
 /* Resets in and parses a query protocol request into it. Returns FAULT_ACTION for an
- * unknown action, FAULT_PARAMETER for malformed or too many parameters, and
+ * unknown action, FAULT_NO_ACTION for a GET request without one, FAULT_PARAMETER for malformed or too many parameters, and
  * FAULT_NO_QUEUE if the path cannot be decoded. */
 struct sqs_error input_read_form(struct sqs_input *in, const struct http_request *r);
 

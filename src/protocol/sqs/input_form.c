@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "protocol/sqs/form.h"
+#include "protocol/sqs/internal.h"
 #include "protocol/sqs/members.h"
 
 #include <string.h>
@@ -108,6 +109,16 @@ put_item(struct sqs_input *in, struct slice name, struct slice value)
         put_value(in, e, m, value);
 }
 
+/* Returns true if the path is that of a queue URL. Any other path may be a prefix under which a proxy
+ * offers the endpoint. */
+static bool
+is_queue_path(struct slice path)
+{
+    static const char prefix[] = "/" SQS_ACCOUNT "/";
+    return path.size >= sizeof(prefix) &&
+           memcmp(path.data, prefix, sizeof(prefix) - 1) == 0;
+}
+
 struct sqs_error
 input_read_form(struct sqs_input *in, const struct http_request *r)
 {
@@ -122,9 +133,17 @@ input_read_form(struct sqs_input *in, const struct http_request *r)
     }
     if (form.error != NULL)
         return sqs_refuse(FAULT_PARAMETER, form.error);
+    if (action.data == NULL && is_text(r->method, "GET"))
+        return sqs_refuse(FAULT_NO_ACTION, NULL);
     struct sqs_error error = input_find_action(in, action);
     if (error.fault != FAULT_NONE)
         return error;
+    if ((in->action == SQS_CREATE_QUEUE || in->action == SQS_LIST_QUEUES) &&
+        is_queue_path(r->path))
+        return sqs_refusef(FAULT_ACTION,
+                           "The action %s cannot be sent to the URL of a queue. Send "
+                           "it to the endpoint.",
+                           sqs_action_name(in->action));
     if (in->queue.data == NULL && r->path.size > 1) {
         in->queue = r->path;
         if (!form_decode(&in->buffer, &in->queue))

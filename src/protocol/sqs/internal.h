@@ -11,6 +11,7 @@
 
 #include "encoding/sqs_block.h"
 #include "protocol/http/exchange.h"
+#include "protocol/sqs/handle.h"
 #include "protocol/sqs/input.h"
 #include "protocol/sqs/output.h"
 #include "protocol/sqs/signature.h"
@@ -67,8 +68,9 @@ struct request_state {
     struct sqs_input *in;
     struct signer signer;
     struct access_verdict verdict;
-    struct slice queue; /* The name of the queue, or empty for ListQueues. */
-    bool is_fifo;       /* True if the queue's name ends in ".fifo". */
+    struct task_handle task; /* The parsed TaskHandle of CancelMessageMoveTask. */
+    struct slice queue;      /* The name of the queue, or empty for ListQueues. */
+    bool is_fifo;            /* True if the queue's name ends in ".fifo". */
     /* For a send, the AWSTraceHeader of the messages that do not specify their own. */
     struct slice trace;
     /* The bit mask of the attributes that the response must include. It is copied to
@@ -88,6 +90,8 @@ struct response_state {
     struct slice queue;
     bool is_fifo;
     struct sqs_output out;
+    size_t
+        result_begin; /* The offset in an XML response at which the action's result starts. */
 };
 
 /* The result of a *_request() function. If there is no error and the API request is

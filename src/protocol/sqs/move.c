@@ -57,14 +57,10 @@ move_list_request(struct request_state *a)
 struct sqs_request_result
 move_cancel_request(struct request_state *a)
 {
-    struct uuid id;
-    struct slice queue;
-    if (task_parse(a->in->task, &id, &queue) != ST_OK)
-        return sqs_request_refuse(FAULT_PARAMETER, "The TaskHandle is not valid.");
     struct api_request *api_request =
         api_request_new(API_MOVE_CANCEL, a->x->conn, a->queue, 0);
     if (api_request != NULL)
-        api_request->task = id;
+        api_request->task = a->task.id;
     return sqs_request_ok(api_request);
 }
 
@@ -82,7 +78,10 @@ put_handle(struct response_state *b, const char *source, const struct queue_task
 {
     struct bytes *text = &b->thread_context->scratch;
     bytes_clear(text);
-    task_format(&task->id, source, text);
+    struct bytes *arn = &b->thread_context->text;
+    bytes_clear(arn);
+    sqs_put_arn(b, slice_from_text(source), arn);
+    task_format(&task->id, slice_of(arn->data, arn->size), text);
     output_text(&b->out, "TaskHandle", slice_of(text->data, text->size));
 }
 

@@ -230,6 +230,11 @@ refuse(struct http_exchange *x, bool is_xml, struct sqs_error error)
         bytes_put_u8(o.out, '}');
         return;
     }
+    if (error.fault == FAULT_NO_ACTION) {
+        bytes_printf(o.out, "<%s/>",
+                     info->code); /* Amazon sends no ErrorResponse here. */
+        return;
+    }
     bytes_put_text(o.out, "<?xml version=\"1.0\"?>\n<ErrorResponse xmlns=\"" NAMESPACE
                           "\"><Error>");
     output_string(&o, "Type", type);
@@ -252,6 +257,7 @@ begin_response(struct response_state *b)
                  "<?xml version=\"1.0\"?>\n<%sResponse xmlns=\"" NAMESPACE "\">", name);
     if (!actions[b->saved.action].omits_result)
         bytes_printf(b->out.out, "<%sResult>", name);
+    b->result_begin = b->out.out->size;
 }
 
 static void
@@ -266,8 +272,14 @@ end_response(struct response_state *b)
         bytes_put_u8(b->out.out, '}');
         return;
     }
-    if (!actions[b->saved.action].omits_result)
+    bool has_result = !actions[b->saved.action].omits_result;
+    if (has_result && b->out.out->size > b->result_begin) {
         bytes_printf(b->out.out, "</%sResult>", name);
+    } else if (has_result) {
+        b->out.out
+            ->size--; /* Turn the start tag into an empty-element tag, as Amazon writes it. */
+        bytes_put_text(b->out.out, "/>");
+    }
     bytes_put_text(b->out.out, "<ResponseMetadata>");
     output_text(&b->out, "RequestId", slice_of(id, sizeof(id)));
     bytes_printf(b->out.out, "</ResponseMetadata></%sResponse>", name);
@@ -335,10 +347,9 @@ is_for(const struct http_request *r)
 }
 
 static struct slice
-find_queue(const struct sqs_input *in)
+find_queue(struct request_state *a)
 {
-    struct slice queue = {NULL, 0};
-    struct uuid id;
+    const struct sqs_input *in = a->in;
     switch (actions[in->action].parameter) {
     case IN_URL:
         return in->queue;
@@ -347,11 +358,13 @@ find_queue(const struct sqs_input *in)
     case IN_SOURCE:
         return sqs_arn_queue(in->source);
     case IN_TASK:
-        return task_parse(in->task, &id, &queue) == ST_OK ? queue : slice_of(NULL, 0);
+        return task_parse(in->task, &a->task) == ST_OK
+                   ? slice_of(a->task.queue, a->task.queue_size)
+                   : slice_of(NULL, 0);
     case IN_NOTHING:
         break;
     }
-    return queue;
+    return slice_of(NULL, 0);
 }
 
 /* Checks that the request names a queue and that the access key permits the action on
@@ -360,7 +373,7 @@ static struct sqs_error
 check_queue(struct request_state *a)
 {
     enum queue_parameter parameter = actions[a->in->action].parameter;
-    a->queue = find_queue(a->in);
+    a->queue = find_queue(a);
     a->is_fifo = sqs_is_fifo(a->queue);
     if (parameter == IN_NOTHING)
         return sqs_no_error();

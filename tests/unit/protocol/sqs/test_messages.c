@@ -424,6 +424,27 @@ START_TEST(each_failed_entry_has_its_own_error_text)
 }
 END_TEST
 
+START_TEST(the_query_protocol_distinguishes_queue_urls_from_the_endpoint)
+{
+    static const char *const cases[][3] = {
+        {"/000000000000/jobs", "Action=ListQueues", "<Code>InvalidAction</Code>"},
+        {"/proxy/sqs", "Action=ListQueues", "<QueueUrl>"},
+        {"/000000000000/jobs", "Action=ReceiveMessage", "<ReceiveMessageResult/><Res"},
+        {"/", "Action=ReceiveMessage", "parameter QueueUrl is missing"},
+    };
+    struct rig r;
+    rig_init(&r);
+    make_queue(&r, "\"");
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        struct bytes request =
+            rig_sign(&r, cases[i][0], "", slice_from_text(cases[i][1]));
+        assert_has(rig_send(&r, slice_of(request.data, request.size)), cases[i][2]);
+        bytes_fini(&request);
+    }
+    rig_fini(&r);
+}
+END_TEST
+
 Suite *
 suite_messages(void)
 {
@@ -439,6 +460,7 @@ suite_messages(void)
         message_attributes_follow_the_rules_for_names_and_values,
         wildcards_select_message_attributes,
         the_trace_header_applies_to_messages_without_their_own,
-        each_failed_entry_has_its_own_error_text};
+        each_failed_entry_has_its_own_error_text,
+        the_query_protocol_distinguishes_queue_urls_from_the_endpoint};
     return suite_of("messages", tests, COUNT_OF(tests));
 }
