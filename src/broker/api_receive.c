@@ -537,6 +537,7 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
     if (wait_secs > LIMIT_WAIT_SECS)
         wait_secs = LIMIT_WAIT_SECS;
     api_catch_up(b, lq);
+    /* A repetition leases no further messages, so it is served even while its node is paused. */
     if (is_repeated(b, q, request)) {
         serve(b, q, request);
         return;

@@ -377,7 +377,7 @@ message_own_deliveries(const struct message *m)
     return m->deliveries - m->delivery.deliveries_before;
 }
 
-/* Returns true if the waiting message has had max-deliveries in a queue whose exhaust-on is
+/* Returns true if the message has had max-deliveries in a queue whose exhaust-on is
  * `delivery`. The leader must then dead-letter or discard it instead of delivering it. */
 static inline bool
 message_is_exhausted(const struct message *m)

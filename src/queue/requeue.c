@@ -183,7 +183,12 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     uint64_t ready_ms = how->ready_ms;
     if (ready_ms == 0)
         ready_ms = how->now_ms + (counts ? retry_delay_ms(m) : 0);
-    uint64_t order = keys_keep_order(m->queue) ? m->order : how->order++;
+    /* An exhausted message returns to its old position, so that the next delivery from the queue
+     * dead-letters it, however long the queue is. */
+    bool is_in_place = counts && m->state == MESSAGE_LEASED && message_is_exhausted(m);
+    if (is_in_place)
+        ready_ms = m->ready_ms;
+    uint64_t order = is_in_place || keys_keep_order(m->queue) ? m->order : how->order++;
     struct message_position position = message_waiting_position(m, order, ready_ms);
     position.deliveries -= !counts;
     if (how->is_retry && position.delivery.retries < LIMIT_RETRIES)

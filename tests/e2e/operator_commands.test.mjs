@@ -249,7 +249,7 @@ test("queue set changes every setting, and reports the range of an invalid value
   await refused(/not one of error, warn, info and debug/, "log-level=2");
   assert.equal((await ask("queue", "set", "nowhere", "max-tasks=5")).exit, 4);
   assert.deepEqual((await done("queue", "show", "demo")).settings, settings, "a failed command must change no setting");
-  const words = { "log-level": "debug", "on-exhausted": "discard", "on-reject": "discard", "content-dedup": "yes", "key-mode": "fair", dispatch: "round-robin" };
+  const words = { "log-level": "debug", "on-exhausted": "discard", "on-reject": "discard", "content-dedup": "yes", "key-mode": "fair", dispatch: "round-robin", "dedup-scope": "key", "exhaust-on": "delivery" };
   const shown = await admin.ask({ cmd: "getcfg" }); // getcfg shows only the base protocol's settings.
   for (const [name, value] of Object.entries(settings)) {
     if (name === "dead-letter-queue") continue;

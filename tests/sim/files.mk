@@ -75,7 +75,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=undo_log_add,--wrap=state_apply,--wrap=state_epoch,--wrap=queue_publish \
 	-Wl,--wrap=message_to_dlq,--wrap=session_end,--wrap=snapshot_loader_finish \
 	-Wl,--wrap=message_lease,--wrap=message_redrive,--wrap=queue_create,--wrap=dedup_find \
-	-Wl,--wrap=producer_outcome,--wrap=attempts_lease_value,--wrap=expiry_next_ready \
+	-Wl,--wrap=producer_outcome,--wrap=attempts_lease_value,--wrap=attempts_extend,--wrap=expiry_next_ready \
 	-Wl,--wrap=task_matches,--wrap=task_set,--wrap=task_runners_begin,--wrap=timer_set,--wrap=api_reply \
 	-Wl,--wrap=predicate_matches,--wrap=queue_replay,--wrap=backfill_replay,--wrap=topic_undo \
 	-Wl,--wrap=topic_publish,--wrap=topic_set_matches,--wrap=subscription_predicate,--wrap=subscription_move \

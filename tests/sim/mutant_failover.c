@@ -1,6 +1,7 @@
 /* Wrappers between the gateway and the broker. They report outputs to the checker
  * (outputs.h) and implement the mutants of transparent failover. mutant_wrap.c explains
  * the wrapping. */
+#include "broker/attempts.h"
 #include "broker/internal.h"
 #include "broker/session.h"
 #include "checker.h"
@@ -64,12 +65,29 @@ __wrap_broker_await_gateways(struct broker *b, bool is_awaiting)
         __real_broker_await_gateways(b, is_awaiting);
 }
 
+/* The request whose reply repeats earlier leases. That reply takes no message away from other
+ * consumers, so it may go to an unresponsive node. */
+static const struct api_request *repetition;
+
+WRAPPED(attempts_extend);
+
+void
+__wrap_attempts_extend(struct leader_queue *lq,
+                       const struct api_request *request,
+                       uint64_t until_ms)
+{
+    repetition = request;
+    __real_attempts_extend(lq, request, until_ms);
+}
+
 void
 __wrap_reply_log_add(struct broker *b, struct client *c, struct rpc_msg *reply)
 {
     const struct api_request *api_request = (const struct api_request *)(void *)reply;
-    if (reply->kind == RPC_API_REQUEST && api_request->message_count > 0)
+    if (reply->kind == RPC_API_REQUEST && api_request->message_count > 0 &&
+        api_request != repetition)
         unresponsive_check_delivery(checker_world(), b->state, reply->origin);
+    repetition = NULL;
     outputs_decided(checker_world(), b, reply);
     if (c != NULL && mutant_breaks(BROKEN_KEPT))
         c->buffered_replies.size = c->buffered_from = 0;

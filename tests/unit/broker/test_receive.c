@@ -236,6 +236,19 @@ START_TEST(a_higher_limit_makes_an_exhausted_message_deliverable)
 }
 END_TEST
 
+START_TEST(an_exhausted_message_does_not_wait_behind_newer_messages)
+{
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    set_setting(&w, SETTING_EXHAUST_ON, EXHAUST_ON_DELIVERY);
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, 60);
+    send_many(&w, API_ENTRIES);
+    receive(&w);
+    world_tick(&w, LEASE_MS);
+    receive(&w);
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, 1);
+}
+END_TEST
+
 Suite *
 suite_receive(void)
 {
@@ -255,6 +268,7 @@ suite_receive(void)
     tcase_add_test(tc, an_exhausted_message_is_not_delivered_to_a_subscriber);
     tcase_add_test(tc, a_slow_consumer_can_delete_an_exhausted_message);
     tcase_add_test(tc, a_higher_limit_makes_an_exhausted_message_deliverable);
+    tcase_add_test(tc, an_exhausted_message_does_not_wait_behind_newer_messages);
     suite_add_tcase(suite, tc);
     return suite;
 }

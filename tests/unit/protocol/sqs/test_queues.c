@@ -38,7 +38,7 @@ START_TEST(a_new_queue_has_the_services_defaults)
                      "200 {}");
     assert_has(
         rig_form(&r, "Action=GetQueueAttributes&QueueUrl=jobs&AttributeName.1=Policy"),
-        "<GetQueueAttributesResult></GetQueueAttributesResult>");
+        "<GetQueueAttributesResult/>");
     rig_fini(&r);
 }
 END_TEST
