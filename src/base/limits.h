@@ -56,6 +56,17 @@
 /* The maximum number of links of all connections together. */
 #define LIMIT_LINKS             250000
 
+/* Limits of one transaction (rpc/transaction.h). */
+#define LIMIT_TRANSACTION_SENDS       10000
+#define LIMIT_TRANSACTION_SETTLEMENTS 10000
+/* The maximum number of different queues and topics that receive the sends. */
+#define LIMIT_TRANSACTION_TARGETS     1000
+/* The maximum size of all parts. They must fit in one log entry. */
+#define LIMIT_TRANSACTION_BYTES       (7u << 20)
+/* Limits the time that the core thread spends on the sends to topics. Each such send counts once
+ * for each subscription of its topic. */
+#define LIMIT_TRANSACTION_COPIES      100000
+
 /* Access keys (rpc/access.h). */
 #define LIMIT_ACCESS_KEYS         1000
 #define LIMIT_ACCESS_ID_BYTES     64

@@ -144,7 +144,10 @@ has_capacity(struct capacity capacity)
 bool
 subscription_has_capacity(const struct broker *b, const struct subscription *sub)
 {
-    return has_capacity(capacity_of(b, sub, 4));
+    const struct admitted *admitted = &leader_queue_of(sub->queue)->admitted;
+    struct capacity capacity = capacity_of(b, sub, 4);
+    return capacity.messages > admitted->messages &&
+           capacity.bytes > admitted->memory_bytes;
 }
 
 void

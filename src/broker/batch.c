@@ -168,6 +168,19 @@ batch_unpin(struct broker *b)
     b->batches.pins--;
 }
 
+void
+batch_tie(struct broker *b, bool is_sync)
+{
+    batch_begin_now(b, is_sync);
+    b->batches.current_request.is_tied = true;
+}
+
+void
+batch_untie(struct broker *b)
+{
+    b->batches.current_request.is_tied = false;
+}
+
 struct slice
 batch_add(struct broker *b, struct leader_queue *lq, const struct record *record)
 {

@@ -28,7 +28,7 @@
  * Code that adds records keeps a group within BATCH_GROUP_MAX_BYTES in one of three
  * ways:
  * 1. If the client determines the size, admission computes an upper bound and rejects
- *    the request before anything changes (publish_fits_entry()). Such a group contains
+ *    the request before anything changes (publish_fits_entry(), broker/transaction.c). Such a group contains
  *    nothing else.
  * 2. If the work can wait, it stops when batch_is_overdue() returns true and continues
  *    in a later batch.
@@ -140,6 +140,15 @@ void batch_pin(struct broker *b);
 
 /* Ends the atomic group that batch_pin() started. */
 void batch_unpin(struct broker *b);
+
+/* Ties the current request to the open batch as if it had added a record, so that its reply is
+ * logged in any case (broker/reply_log.h). No batch closes until batch_untie(), which must follow
+ * the reply. The batch is synced if is_sync is true. */
+void batch_tie(struct broker *b, bool is_sync);
+
+/* Allows the open batch to close again after batch_tie(). */
+void batch_untie(struct broker *b);
+
 /* Encodes a record into the open batch. Unless lq is NULL, also adds the record's size
  * to that queue's usage statistics. Returns the encoded bytes, which are valid until
  * the next call of a batch function. */

@@ -34,6 +34,7 @@
 #include "broker/task.h"
 #include "broker/timer.h"
 #include "queue/undo.h"
+#include "rpc/transaction.h"
 
 #include <assert.h>
 #include <string.h>
@@ -399,7 +400,8 @@ is_for_role(const struct client *c, enum rpc_kind kind)
     if (c->role == ROLE_ADMIN)
         return kind == RPC_ADMIN;
     return c->type == QUEUE_DISTRIBUTE &&
-           (kind == RPC_SETTLE || kind == RPC_CAPACITY || kind == RPC_LOGOUT);
+           (kind == RPC_SETTLE || kind == RPC_CAPACITY || kind == RPC_LOGOUT ||
+            kind == RPC_TRANSACTION);
 }
 
 /* Returns the error code with which to reject the request before its handler runs, or
@@ -440,6 +442,9 @@ handle_request(struct broker *b, struct client *c, struct request *r)
         return;
     case RPC_SETTLE:
         settle_handle(b, c, r);
+        return;
+    case RPC_TRANSACTION:
+        transaction_handle(b, c, r);
         return;
     case RPC_CAPACITY:
         if (c->is_link)
@@ -502,6 +507,8 @@ handle(struct broker *b, struct rpc_msg *rpc)
     struct client *c = client_find(b, rpc->origin, rpc->conn);
     if (rpc->kind == RPC_CLOSED) {
         handle_closed(b, c, (struct signal *)(void *)rpc);
+    } else if (c == NULL && transaction_needs_no_login(rpc)) {
+        transaction_handle(b, NULL, (struct request *)(void *)rpc);
     } else if (c == NULL) {
         handle_unknown(b, rpc);
     } else if (rpc->kind == RPC_PROGRESS) {

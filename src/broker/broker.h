@@ -298,4 +298,13 @@ uint64_t broker_config_version(const struct broker *b);
  * description of the first violation, or NULL. */
 const char *broker_check(const struct broker *b);
 
+/* Counts the transactions that this node has handled while it was the leader. */
+struct transaction_totals {
+    uint64_t committed; /* Includes transactions that a failover then rolled back. */
+    uint64_t rejected;
+};
+
+/* Returns the counters of transactions since the broker was created. */
+struct transaction_totals broker_transaction_totals(const struct broker *b);
+
 #endif

@@ -155,12 +155,14 @@ static uint64_t
 leave_full_ones_behind(struct broker *b, const struct leader_queue *lq)
 {
     const struct topic *t = lq->queue->topic;
+    /* Without an archive, fanout_check() has admitted the message for every subscription. */
+    bool has_archive = lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;
     uint64_t order = 1;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
         if (!subscription_is_selected(t, i, lq->matches))
             continue;
-        if (sub->queue == NULL || subscription_has_capacity(b, sub)) {
+        if (sub->queue == NULL || !has_archive || subscription_has_capacity(b, sub)) {
             const struct queue *q = subscription_destination(b->state, sub);
             order = q != NULL && q->next_order > order ? q->next_order : order;
             continue;

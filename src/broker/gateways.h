@@ -63,8 +63,8 @@ struct body_ref {
     uint64_t conn;
     uint32_t number; /* The request's sequence number. */
     uint16_t origin;
-    uint8_t message_index; /* The message's index in an API request. */
-    uint32_t offset;       /* The body's offset in the entry. */
+    uint16_t message_index; /* The message's index in an API request or transaction. */
+    uint32_t offset;        /* The body's offset in the entry. */
     uint32_t size_bytes;
 };
 

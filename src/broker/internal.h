@@ -38,6 +38,7 @@
 #include "broker/rejections.h"
 #include "broker/scan_window.h"
 #include "broker/timer.h"
+#include "broker/transaction.h"
 #include "queue/dedup.h"
 #include "queue/waiting.h"
 
@@ -139,6 +140,7 @@ struct leader_queue {
     /* The unsent bytes of presettled (at-most-once) deliveries to all of the queue's
      * clients. They count towards the queue's memory limit. */
     uint64_t presettled_bytes;
+    struct admitted admitted;
     uint64_t delayed;
     uint64_t retrying; /* The delayed messages that this queue has delivered before. */
     struct failures failures;
@@ -194,7 +196,8 @@ struct consumer {
     uint64_t round_robin_seq; /* See leader_queue.round_robin_seq. */
     /* These fields are zero except for AMQP links (broker/link.h). */
     bool is_presettled;
-    uint16_t link_options; /* The options of the link's last client under this leader. */
+    uint16_t
+        link_options;  /* The options of the link's last client under this leader. */
     bool has_detached; /* True if the client has ended the link (signal.is_orderly). */
     struct credit_fields credit;
     struct list_node in_draining;
@@ -333,6 +336,9 @@ struct broker {
     /* The unsent bytes of presettled (at-most-once) deliveries to all clients. They
      * count towards messages_max. */
     uint64_t presettled_bytes;
+    /* The memory that the admitted sends of the transaction being checked will use, or 0. */
+    uint64_t admitted_bytes;
+    struct transaction_totals transactions;
     struct pager pager;
     struct disk_budget disk;
     struct reads reads;

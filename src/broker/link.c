@@ -67,16 +67,13 @@ admit(const struct broker *b, struct tenant *t)
                            : quota_admit(t, QUOTA_LINKS, 1, max - b->links);
 }
 
-/* Finds or creates the link's queue and checks the limits. Returns 0 or an error
- * code. */
-static unsigned
-find_lq(struct broker *b,
-        const struct link_fields *link,
-        enum login_role role,
-        struct leader_queue **ret_lq)
+unsigned
+link_check_target(struct broker *b,
+                  const struct link_fields *link,
+                  enum login_role role,
+                  const struct queue *found)
 {
     struct slice name = slice_of(link->name, link->name_size);
-    const struct queue *found = state_queue_by_name(b->state, name);
     if (access_denies(b->state, found, &link->verdict))
         return FAILURE_DLQ_PERMISSION;
     if (!is_still_permitted(b, link, role))
@@ -87,17 +84,38 @@ find_lq(struct broker *b,
      * take the messages of clients that reach the topic by its plain name. */
     if (found == NULL && state_topic_by_name(b->state, name) != NULL)
         return FAILURE_TOPIC_ADDRESS;
+    return 0;
+}
+
+unsigned
+link_create_target(struct broker *b, const struct link_fields *link)
+{
+    if (!link->may_create)
+        return FAILURE_NO_QUEUE;
+    broker_set_actor(b, &link->actor);
+    unsigned code = create(b, slice_of(link->name, link->name_size));
+    broker_set_actor(b, NULL);
+    return code;
+}
+
+/* Finds or creates the link's queue and checks the limits. Returns 0 or an error
+ * code. */
+static unsigned
+find_lq(struct broker *b,
+        const struct link_fields *link,
+        enum login_role role,
+        struct leader_queue **ret_lq)
+{
+    struct slice name = slice_of(link->name, link->name_size);
+    const struct queue *found = state_queue_by_name(b->state, name);
+    unsigned code = link_check_target(b, link, role, found);
     /* A link that is rejected must not create its queue. */
-    unsigned code = admit(b, tenant_of_key(b->state, link->key, found));
+    if (code == 0)
+        code = admit(b, tenant_of_key(b->state, link->key, found));
+    if (code == 0 && found == NULL)
+        code = link_create_target(b, link);
     if (code != 0)
         return code;
-    if (found == NULL) {
-        broker_set_actor(b, &link->actor);
-        code = link->may_create ? create(b, name) : FAILURE_NO_QUEUE;
-        broker_set_actor(b, NULL);
-        if (code != 0)
-            return code;
-    }
     const struct queue *q = state_queue_by_name(b->state, name);
     if (leader_queue_of(q)->tasks >= q->settings[SETTING_MAX_TASKS])
         return FAILURE_MAX_TASKS;

@@ -130,24 +130,24 @@ publish_check_capacity(const struct broker *b,
     const struct queue *q = lq->queue;
     if (!publish_fits_entry(q, 1, publish->body->size))
         return FAILURE_REQUEST_SIZE;
-    if (q->counts.messages >= q->settings[SETTING_MAX_MESSAGES])
+    if (q->counts.messages + lq->admitted.messages >= q->settings[SETTING_MAX_MESSAGES])
         return FAILURE_QUEUE_FULL;
     uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
-    uint64_t added_bytes = lq->presettled_bytes + cost;
+    uint64_t added_bytes = lq->presettled_bytes + lq->admitted.memory_bytes + cost;
     if (queue_memory_bytes(q) + added_bytes >
             q->settings[SETTING_MAX_MESSAGES_MEMORY] ||
         queue_resident_bytes(q) + added_bytes > publish_resident_max(b, q))
         return FAILURE_QUEUE_MEMORY;
     if (!has_valid_fields(publish))
         return FAILURE_INTERNAL;
-    unsigned code = storage_quota_check(b, tenant, cost, has_dedup);
+    unsigned code = storage_quota_check(b, tenant, b->admitted_bytes + cost, has_dedup);
     if (code != 0 || (publish->fields.durability == 0 && q->topic == NULL))
         return code;
     if (disk_space_has_shares(b, q)) {
-        code = storage_quota_check_disk(b, tenant, q, cost);
+        code = storage_quota_check_disk(b, tenant, q, b->admitted_bytes + cost);
         if (code != 0)
             return code;
-        if (!disk_space_allows(b, q, cost))
+        if (!disk_space_allows(b, q, lq->admitted.disk_bytes + cost))
             return FAILURE_NO_DISK_SPACE;
     }
     if (q->topic != NULL)

@@ -25,7 +25,8 @@ void publish_apply_defaults(const struct queue *q, struct publish_fields *publis
 /* Returns 0 if the queue can accept the tenant's message now, or else an error code. A message is
  * rejected if it has invalid fields, if the queue is full, if the tenant has reached
  * max-stored-bytes, if memory is low, or if it needs a record and the disks are full. has_dedup
- * is true if the message has a deduplication id that the queue does not know. */
+ * is true if the message has a deduplication id that the queue does not know. The earlier sends of a
+ * transaction that is being checked count as stored (broker/transaction.h). */
 unsigned publish_check_capacity(const struct broker *b,
                                 const struct leader_queue *lq,
                                 struct tenant *tenant,

@@ -5,6 +5,7 @@
 #include "broker/internal.h"
 #include "rpc/api_request.h"
 #include "rpc/encoding.h"
+#include "rpc/transaction.h"
 
 #include <assert.h>
 #include <string.h>
@@ -270,8 +271,13 @@ reply_log_add_body_ref(struct broker *b,
     };
     if (rpc->kind == RPC_API_REQUEST)
         body_ref.message_index =
-            (uint8_t)(CONTAINER_OF(publish, const struct api_send, publish) -
-                      CONTAINER_OF(rpc, const struct api_request, rpc)->send);
+            (uint16_t)(CONTAINER_OF(publish, const struct api_send, publish) -
+                       CONTAINER_OF(rpc, const struct api_request, rpc)->send);
+    else if (rpc->kind == RPC_TRANSACTION)
+        body_ref.message_index =
+            (uint16_t)(CONTAINER_OF(publish, const struct transaction_send, publish) -
+                       CONTAINER_OF(rpc, const struct request, rpc)
+                           ->transaction->sends);
     bytes_put(&batch_slot(s, s->open)->body_refs, &body_ref, sizeof body_ref);
 }
 

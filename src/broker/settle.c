@@ -17,18 +17,46 @@
 #include <assert.h>
 
 /* Returns true if the request settles an earlier delivery of the in-flight message m, for
- * example one that timed out while the request was in transit. An ack is never stale,
- * because it shows that the message was processed. */
+ * example one that timed out while the request was in transit. */
 static bool
 is_stale(const struct message *m, const struct settle_fields *settle)
 {
-    if (settle->delivery_seq == 0 || settle->outcome == OUTCOME_ACK)
+    if (settle->delivery_seq == 0)
         return false;
     /* A delivery has no number if it has not been sent yet, or if a new leader has
      * discarded the number (see continue_emitting() in reattach.c). */
     if (m->sent_seq == 0)
         return !m->was_sent;
     return (uint32_t)m->sent_seq != settle->delivery_seq;
+}
+
+/* Returns the message that `settle` names if it is in flight to the consumer c, or NULL. */
+static struct message *
+find_unacked(const struct client *c, const struct settle_fields *settle)
+{
+    struct message *m =
+        settle->has_id ? queue_message(c->lq->queue, &settle->id) : NULL;
+    return m != NULL && m->state == MESSAGE_UNACKED &&
+                   m->consumer == c->consumer->session
+               ? m
+               : NULL;
+}
+
+struct message *
+settle_find_delivery(const struct client *c, const struct settle_fields *settle)
+{
+    struct message *m = find_unacked(c, settle);
+    return m == NULL || is_stale(m, settle) ? NULL : m;
+}
+
+unsigned
+settle_check_outcome(const struct client *c,
+                     const struct message *m,
+                     const struct settle_fields *settle)
+{
+    return settle->outcome == OUTCOME_REJECT && m->fields.durability == 0 && !c->is_link
+               ? FAILURE_NACK
+               : 0;
 }
 
 /* Returns the lowest error code that applies, or 0. FAILURE_NO_MESSAGE takes precedence
@@ -38,17 +66,12 @@ check(const struct client *c, const struct request *r, struct message **ret_mess
 {
     if (r->code != 0 && r->code < FAILURE_NO_MESSAGE)
         return r->code;
-    struct message *m =
-        r->settle.has_id ? queue_message(c->lq->queue, &r->settle.id) : NULL;
-    if (m == NULL || m->state != MESSAGE_UNACKED ||
-        m->consumer != c->consumer->session || is_stale(m, &r->settle))
+    struct message *m = find_unacked(c, &r->settle);
+    /* Even the ack of an earlier delivery is accepted, because it shows that the message was processed. */
+    if (m == NULL || (r->settle.outcome != OUTCOME_ACK && is_stale(m, &r->settle)))
         return FAILURE_NO_MESSAGE;
-    if (r->code != 0)
-        return r->code;
-    if (r->settle.outcome == OUTCOME_REJECT && m->fields.durability == 0 && !c->is_link)
-        return FAILURE_NACK;
     *ret_message = m;
-    return 0;
+    return r->code != 0 ? r->code : settle_check_outcome(c, m, &r->settle);
 }
 
 /* If the lease has expired, the message is back in the ready queue, so the ack is
@@ -144,27 +167,43 @@ store_reason(struct broker *b,
     return true;
 }
 
-void
-settle_handle(struct broker *b, struct client *c, struct request *r)
+uint64_t
+settle_apply(struct broker *b,
+             struct client *c,
+             struct message *m,
+             const struct settle_fields *settle)
 {
-    struct message *m = NULL;
-    unsigned code = check(c, r, &m);
+    consumer_message_leaves(c->consumer, m);
+    uint64_t required_batch = apply_outcome(b, m, settle);
+    if (settle->reason == NULL)
+        return required_batch;
+    failures_set_text(c->lq, settle->reason);
+    return store_reason(b, c->lq->queue, settle) ? batch_open_number(b)
+                                                 : required_batch;
+}
+
+void
+settle_record_response(struct broker *b, struct client *c)
+{
     c->consumer->settled_ms = b->clock.time_ms;
     if (c->consumer->stalls > 0) {
         ack_timeout_end_stall(b, c->consumer);
         dispatch_soon(b, c->lq);
     }
+}
+
+void
+settle_handle(struct broker *b, struct client *c, struct request *r)
+{
+    struct message *m = NULL;
+    unsigned code = check(c, r, &m);
+    settle_record_response(b, c);
     if (code != 0) {
         reply_refuse(b, c, r, code, batch_required_for_read(b));
         consumer_update(b, c->consumer);
         return;
     }
-    consumer_message_leaves(c->consumer, m);
-    uint64_t required_batch = apply_outcome(b, m, &r->settle);
-    if (r->settle.reason != NULL)
-        failures_set_text(c->lq, r->settle.reason);
-    if (r->settle.reason != NULL && store_reason(b, c->lq->queue, &r->settle))
-        required_batch = batch_open_number(b);
+    uint64_t required_batch = settle_apply(b, c, m, &r->settle);
     reply_id(b, c, r, &r->settle.id, required_batch);
     consumer_update(b, c->consumer);
     dispatch(b, c->lq);

@@ -170,7 +170,8 @@ fill(struct gateway *g, struct reader holes, uint64_t count, struct blob *frame)
         uint64_t size_bytes = read_varint(&holes);
         uint64_t conn = read_varint(&holes);
         uint32_t number = (uint32_t)read_varint(&holes);
-        struct slice body = gateway_body(g, conn, number, (uint8_t)read_varint(&holes));
+        struct slice body =
+            gateway_body(g, conn, number, (uint16_t)read_varint(&holes));
         if (size_bytes > body.size)
             return ST_NOTFOUND;
         if (between.size == 0 || size_bytes == 0 ||

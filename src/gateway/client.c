@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "rpc/api_request.h"
+#include "rpc/transaction.h"
 
 #include <string.h>
 
@@ -106,7 +107,7 @@ gateway_client_forward(struct gateway *g,
 }
 
 static const struct blob *
-body_of(const struct rpc_msg *pending, uint8_t part)
+body_of(const struct rpc_msg *pending, uint16_t part)
 {
     const struct request *r = (const struct request *)(const void *)pending;
     const struct api_request *api_request =
@@ -114,6 +115,10 @@ body_of(const struct rpc_msg *pending, uint8_t part)
     if (pending->kind == RPC_API_REQUEST)
         return api_request->send != NULL && part < api_request->entries
                    ? api_request->send[part].publish.body
+                   : NULL;
+    if (pending->kind == RPC_TRANSACTION)
+        return part < r->transaction->send_count
+                   ? r->transaction->sends[part].publish.body
                    : NULL;
     if (pending->kind == RPC_LOGIN)
         return r->login->publish.body;
@@ -127,6 +132,10 @@ body_of(const struct rpc_msg *pending, uint8_t part)
 static size_t
 memory_of(const struct rpc_msg *pending)
 {
+    if (pending->kind == RPC_TRANSACTION)
+        return 2 * (sizeof(struct request) +
+                    CONTAINER_OF(pending, const struct request, rpc)
+                        ->transaction->size_bytes);
     size_t size_bytes = 2 * (pending->kind == RPC_PUBLISH ? sizeof(struct request)
                                                           : sizeof(struct api_request));
     if (pending->kind != RPC_API_REQUEST)
@@ -173,7 +182,8 @@ gateway_handle(struct gateway *g, struct rpc_msg *rpc)
     }
     struct gateway_client *client = gateway_client_find(g, rpc->conn);
     bool is_first =
-        client == NULL && (rpc->kind == RPC_LOGIN || rpc->kind == RPC_API_REQUEST);
+        client == NULL && (rpc->kind == RPC_LOGIN || rpc->kind == RPC_API_REQUEST ||
+                           transaction_needs_no_login(rpc));
     /* The id of an AMQP link was reused before the leader confirmed the earlier link's
      * end. */
     bool is_reused = client != NULL && client->is_closed && rpc->kind == RPC_LOGIN;
@@ -245,7 +255,7 @@ gateway_client_find_request(struct gateway_client *client, uint32_t number)
 /* A client's publishes are consecutive in a log entry, so the request after the one
  * that the previous call found is tried first. */
 struct slice
-gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint8_t part)
+gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint16_t part)
 {
     struct gateway_client *client = gateway_client_find(g, conn);
     struct rpc_msg *pending = NULL;
@@ -301,6 +311,18 @@ remove_sent(struct gateway_client *client, const struct uuid *id)
     }
 }
 
+/* Removes the deliveries that a committed transaction of the connection `conn` has settled. */
+static void
+remove_settled(struct gateway *g, uint64_t conn, const struct transaction *t)
+{
+    for (uint32_t i = 0; i < t->settlement_count; i++) {
+        struct gateway_client *consumer = gateway_client_find(
+            g, rpc_client_id(rpc_connection(conn), t->settlements[i].client));
+        if (consumer != NULL && consumer->sent != NULL)
+            remove_sent(consumer, &t->settlements[i].settle.id);
+    }
+}
+
 /* --- Replies and pushes --- */
 
 static void
@@ -340,7 +362,8 @@ record_admin(struct reattach_state *s,
 }
 
 static void
-record_reply(struct gateway_client *client,
+record_reply(struct gateway *g,
+             struct gateway_client *client,
              struct request *pending,
              const struct request *replied)
 {
@@ -351,6 +374,8 @@ record_reply(struct gateway_client *client,
     } else if (kind == RPC_CAPACITY && client->reattach_state.is_link &&
                reply->code == 0) {
         client->reattach_state.credit = pending->credit;
+    } else if (kind == RPC_TRANSACTION && reply->code == 0) {
+        remove_settled(g, client->conn, pending->transaction);
     } else if (kind == RPC_ADMIN) {
         record_admin(&client->reattach_state, pending->admin, reply);
     } else if (kind == RPC_LOGIN && client->phase == GATEWAY_CLIENT_LOGGING_IN) {
@@ -371,7 +396,7 @@ reply(struct gateway *g,
       struct rpc_msg *replied)
 {
     if (pending->kind != RPC_API_REQUEST)
-        record_reply(client, (struct request *)(void *)pending,
+        record_reply(g, client, (struct request *)(void *)pending,
                      (struct request *)(void *)replied);
     unlink_pending(g, pending);
     if (pending != replied)

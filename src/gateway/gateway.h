@@ -101,7 +101,7 @@ void gateway_peer_up(struct gateway *g, uint64_t peer);
  * none (gateway/body_ref.h). `number` is the request's sequence number, and `part` is
  * the message's index within the request. The body is borrowed. */
 struct slice
-gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint8_t part);
+gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint16_t part);
 
 /* --- For the leader side on the same node --- */
 

@@ -11,7 +11,8 @@
  *   API ──login──► LOGGING_IN ──accepted──► OPEN ──closing reply or RPC_CLOSE──► ENDED
  *                      └──────────────────── rejected ─────────────────────────────┘ */
 enum gateway_client_phase {
-    GATEWAY_CLIENT_API, /* Sends only API requests, and is freed between them. */
+    /* Sends only API requests or transactions without a login, and is freed between them. */
+    GATEWAY_CLIENT_API,
     GATEWAY_CLIENT_LOGGING_IN,
     /* Logged in. Only such clients are restored on the new leader after a failover. */
     GATEWAY_CLIENT_OPEN,

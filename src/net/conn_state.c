@@ -363,6 +363,13 @@ conn_report_closed(struct conn *c)
     struct list_node *node;
     while ((node = list_pop_front(&c->logins)) != NULL)
         worker_send(c->worker, &CONTAINER_OF(node, struct login, in_conn)->account.rpc);
+    if (!c->stream.has_sent_transaction)
+        return;
+    /* The gateway must take over the accounting for any transactions that are still pending. */
+    struct signal *closed = mem_calloc(1, sizeof *closed);
+    closed->rpc = (struct rpc_msg){.conn = c->stream.number, .kind = RPC_CLOSED};
+    worker_send(c->worker, &closed->rpc);
+    c->stream.has_sent_transaction = false;
 }
 
 static void

@@ -8,6 +8,7 @@
 
 #include "protocol/output.h"
 #include "rpc/auth_failure.h"
+#include "rpc/transaction.h"
 
 #include <assert.h>
 #include <stdatomic.h>
@@ -104,6 +105,9 @@ struct stream {
     /* If true, a short input can decompress to a request of several megabytes. The input
      * is then not parsed while the thread's request budget is exhausted. */
     bool input_expands;
+    /* True if the connection has sent a transaction without a login. src/net then tells the core
+     * thread when the connection ends, as it does for each login. */
+    bool has_sent_transaction;
     /* If not 0, the connection is closed when the client has sent nothing for this long
      * (net/conn_silence.c). The protocol sets it together with is_authenticated. */
     uint32_t consumer_timeout_secs;
@@ -219,6 +223,16 @@ stream_send_request(struct stream *s, struct request *r, size_t size, uint32_t e
         stream_send_large_request(s, &r->rpc, expected);
     else
         mail_list_add(&s->tick->to_core, &r->rpc.mail);
+}
+
+/* Works like stream_send_request() for a request from transaction_request_new(). */
+static inline void
+stream_send_transaction(struct stream *s, struct request *r, uint32_t expected)
+{
+    assert(r->rpc.conn == s->number);
+    s->has_sent_transaction =
+        s->has_sent_transaction || transaction_needs_no_login(&r->rpc);
+    stream_send_request(s, r, r->transaction->size_bytes, expected);
 }
 
 #endif

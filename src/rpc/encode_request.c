@@ -6,8 +6,10 @@
 #include "rpc/encoding.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "rpc/api_request.h"
 #include "rpc/reattach.h"
+#include "rpc/transaction.h"
 
 enum publish_form {
     PUBLISH_ABSENT,
@@ -174,6 +176,48 @@ code_admin(struct codec *c, struct admin_fields *a)
     code_blob(c, &a->remote.request);
 }
 
+/* Encodes or decodes the number of elements of an array. When decoding, also allocates the zeroed
+ * array. Each element occupies at least one byte of the input. */
+#define CODE_COUNT(c, array, count, max)                                               \
+    do {                                                                               \
+        CODE_UP_TO(c, count, min_u64(max, reader_left(&(c)->in)));                     \
+        if (codec_reads(c) && (count) > 0)                                             \
+            (array) = mem_calloc(count, sizeof *(array));                              \
+    } while (0)
+
+static void
+code_target(struct codec *c, struct transaction_target *target)
+{
+    CODE_TEXT(c, target->name, target->name_size);
+    CODE(c, target->may_create);
+    CODE(c, target->options);
+    code_verdict(c, &target->verdict);
+}
+
+static void
+code_transaction(struct codec *c, struct transaction *t)
+{
+    CODE(c, t->credential.key);
+    CODE(c, t->credential.generation);
+    code_actor(c, &t->actor);
+    CODE(c, t->is_plain_publish);
+    CODE_COUNT(c, t->targets, t->target_count, LIMIT_TRANSACTION_TARGETS);
+    for (uint32_t i = 0; i < t->target_count; i++)
+        code_target(c, &t->targets[i]);
+    CODE_COUNT(c, t->sends, t->send_count, LIMIT_TRANSACTION_SENDS);
+    for (uint32_t i = 0; i < t->send_count; i++) {
+        CODE(c, t->sends[i].target);
+        code_publish(c, &t->sends[i].publish);
+        c->in.bad |=
+            t->sends[i].target >= t->target_count || t->sends[i].publish.body == NULL;
+    }
+    CODE_COUNT(c, t->settlements, t->settlement_count, LIMIT_TRANSACTION_SETTLEMENTS);
+    for (uint32_t i = 0; i < t->settlement_count; i++) {
+        CODE_UP_TO(c, t->settlements[i].client, RPC_CLIENTS - 1);
+        code_settle(c, &t->settlements[i].settle);
+    }
+}
+
 /* capacity and credit share a union, and only the broker knows which applies, so both
  * are encoded. */
 static void
@@ -207,6 +251,11 @@ code_request(struct codec *c, struct request *r)
         code_admin(c, r->admin);
     else if (kind == RPC_CAPACITY)
         code_capacity(c, r);
+    if (kind != RPC_TRANSACTION)
+        return;
+    if (codec_reads(c))
+        r->transaction = mem_calloc(1, sizeof *r->transaction);
+    code_transaction(c, r->transaction);
 }
 
 /* --- API requests --- */

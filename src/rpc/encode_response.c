@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "rpc/api_request.h"
+#include "rpc/transaction.h"
 
 #include <string.h>
 
@@ -194,6 +195,9 @@ code_reply(struct codec *c, struct request *request)
         code_login_reply(c, request->login);
     if (kind == RPC_ADMIN)
         code_admin_reply(c, r, request->admin);
+    if (kind == RPC_TRANSACTION && r->code == 0)
+        for (uint32_t i = 0; i < request->transaction->send_count; i++)
+            CODE_ID(c, request->transaction->sends[i].id);
 }
 
 /* --- Replies to API requests --- */

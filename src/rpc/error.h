@@ -187,6 +187,13 @@ enum failure_kind {
     X(FAILURE_REQUEST_SIZE, 615, REQUEST,                                              \
       "Cannot send: the request needs more than 7.5 MiB in the log. Send fewer or "    \
       "smaller messages per request.")                                                 \
+    /* Transactions */ \
+    X(FAILURE_TRANSACTION_SIZE, 616, REQUEST, \
+      "Cannot commit: a transaction is limited to 7 MiB, 10,000 sends, 10,000 acks, " \
+      "1,000 destinations and 100,000 copies for subscriptions. Commit more often.") \
+    X(FAILURE_DELIVERY_ENDED, 617, CONFLICT, \
+      "Cannot commit: a message that the transaction settles is no longer in flight " \
+      "to this consumer. Nothing was sent or settled.") \
     /* Links */                                                                        \
     X(FAILURE_MAX_TASKS, 620, FULL,                                                    \
       "The queue has reached its client limit (max-tasks).")                           \

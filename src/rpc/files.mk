@@ -15,4 +15,5 @@ src_rpc_librpc_a_SOURCES = \
 	src/rpc/link_options.h \
 	src/rpc/message_history.h \
 	src/rpc/reattach.h \
-	src/rpc/rpc.c src/rpc/rpc.h
+	src/rpc/rpc.c src/rpc/rpc.h \
+	src/rpc/transaction.c src/rpc/transaction.h

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "rpc/admin_request.h"
 #include "rpc/api_request.h"
+#include "rpc/transaction.h"
 
 #include <assert.h>
 #include <string.h>
@@ -117,6 +118,8 @@ rpc_copy(const struct rpc_msg *asked)
         share(r->publish.body);
     } else if (asked->kind == RPC_SETTLE) {
         share(r->settle.reason);
+    } else if (asked->kind == RPC_TRANSACTION) {
+        r->transaction = transaction_copy(from->transaction);
     }
     return &r->rpc;
 }
@@ -169,6 +172,8 @@ free_request(struct request *r)
         blob_put(r->publish.body);
     } else if (r->rpc.kind == RPC_SETTLE) {
         blob_put(r->settle.reason);
+    } else if (r->rpc.kind == RPC_TRANSACTION) {
+        transaction_free(r->transaction);
     }
     mem_free(r);
 }
@@ -185,6 +190,7 @@ rpc_free(struct rpc_msg *rpc)
     case RPC_CAPACITY:
     case RPC_LOGOUT:
     case RPC_ADMIN:
+    case RPC_TRANSACTION:
     case RPC_REFUSED:
         free_request((struct request *)(void *)rpc);
         break;

@@ -36,13 +36,14 @@ enum rpc_kind {
     RPC_CAPACITY, /* A capacity update, or the credit of an AMQP link. */
     RPC_LOGOUT,
     RPC_ADMIN,
-    RPC_REFUSED, /* An unrecognized request. request.code has the error. */
+    RPC_TRANSACTION, /* Atomic sends and settlements (rpc/transaction.h). */
+    RPC_REFUSED,     /* An unrecognized request. request.code has the error. */
     /* A request without a login session (struct api_request, rpc/api_request.h). */
     RPC_API_REQUEST,
     RPC_ADMIN_REQUEST, /* A request from the admin port (rpc/admin_request.h). */
     /* Signals to the core thread (struct signal): */
-    /* The connection has ended. Sent only if the client sent RPC_LOGIN or has a pending
-     * API request. */
+    /* The connection has ended. Sent only if the client sent RPC_LOGIN or a transaction, or
+     * has a pending API request. */
     RPC_CLOSED,
     /* Reports that the connection has written more deliveries to its client, so the
      * broker may send more. */
@@ -280,6 +281,7 @@ struct admin_bulk {
 };
 
 struct access_key;
+struct transaction;
 
 /* A holdfastctl command from a client with an admin login. */
 struct admin_remote {
@@ -526,6 +528,7 @@ struct request {
         struct credit_fields credit;
         /* Allocated separately, and owned by the request. */
         struct admin_fields *admin;
+        struct transaction *transaction; /* Owned. See transaction_request_new(). */
     };
     struct reply reply;
     /* The JSON text of the context as received. context_size is 0 if there is none. */

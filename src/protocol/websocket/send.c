@@ -218,6 +218,7 @@ websocket_deliver(struct stream *s, struct rpc_msg *rpc)
     case RPC_CAPACITY:
     case RPC_LOGOUT:
     case RPC_ADMIN:
+    case RPC_TRANSACTION:
     case RPC_REFUSED:
         reply(s, CONTAINER_OF(rpc, const struct request, rpc));
         break;

@@ -1,0 +1,118 @@
+/* Defines the transaction request, RPC_TRANSACTION. It sends messages to named queues and topics
+ * and settles deliveries, and either all of that takes effect or none of it.
+ *
+ * A network thread collects the parts in a struct transaction, and sends the request when the
+ * client commits. The leader learns nothing of a transaction before that, so freeing the struct
+ * rolls the transaction back. broker/transaction.h describes how the leader handles the request.
+ *
+ * There are two kinds of senders. Both use the id of the connection's first client, which is
+ * stream.number:
+ *
+ * - A WebSocket consumer is logged in, so it leaves transaction.credential zeroed. The leader uses
+ *   the credential of the login, and the reply keeps its place among the client's other replies.
+ * - An AMQP connection sets transaction.credential and needs no login. Its transactions are
+ *   handled and answered in order, but are not ordered with the requests of its links.
+ *
+ * A successful reply has the shape REPLY_STATUS, and each transaction_send.id is then set. In an
+ * error reply, reply.number is 1 more than the index of the send that caused the error, or 0 if
+ * no single send caused it. The deliveries of a failed transaction stay in flight.
+ *
+ * Any thread may call these functions on a transaction that it owns. */
+#ifndef HF_RPC_TRANSACTION_H
+#define HF_RPC_TRANSACTION_H
+
+#include "rpc/rpc.h"
+
+/* A queue or topic to which a transaction sends. The fields have the same meaning as in struct
+ * link_fields. */
+struct transaction_target {
+    uint16_t name_size;
+    char name[STORED_NAME_BYTES];
+    bool may_create;
+    uint16_t options;
+    struct access_verdict verdict;
+};
+
+struct transaction_send {
+    /* The message. The transaction owns the reference publish.body. Sequence numbers of producers
+     * are not supported. */
+    struct publish_fields publish;
+    uint32_t target; /* An index into transaction.targets. */
+    /* In a successful reply, the message id. A duplicate gets the id of the original message. */
+    struct uuid id;
+};
+
+struct transaction_settlement {
+    /* The index within the connection (rpc_client()) of the consumer that has the delivery. That
+     * consumer must stay logged in at the broker until the reply arrives. */
+    uint32_t client;
+    struct settle_fields settle; /* The transaction owns the reference settle.reason. */
+};
+
+struct transaction {
+    /* The access key or KEY_ANONYMOUS with which a sender without a login has authenticated. */
+    struct credential credential;
+    struct actor
+        actor; /* For the audit event if a sender without a login creates a queue. */
+    /* True if the request is an ordinary publish that names its queue or topic, as on AMQP's
+     * anonymous relay. It must have one send and no settlement. Its message may have durability 0,
+     * and the metrics do not count it as a transaction. */
+    bool is_plain_publish;
+    uint32_t target_count;
+    uint32_t send_count;
+    uint32_t settlement_count;
+    struct transaction_target *targets;
+    struct transaction_send *sends;
+    struct transaction_settlement *settlements;
+    /* The sum of the sizes of all parts, at most LIMIT_TRANSACTION_BYTES. It estimates their
+     * memory, and is an upper bound on the size of their encoding. It is not encoded. */
+    size_t size_bytes;
+};
+
+/* Allocates an empty transaction. Returns NULL if memory is exhausted. */
+struct transaction *transaction_new(void) MUST_USE;
+
+/* Frees a transaction and its references to message bodies and reasons. t may be NULL. */
+void transaction_free(struct transaction *t);
+
+/* Returns a copy that shares the message bodies and reasons by reference. */
+struct transaction *transaction_copy(const struct transaction *t) MUST_USE;
+
+/* Appends a send to `target`, which is copied. Takes ownership of publish->body, also on failure.
+ *
+ * Returns 0, FAILURE_TRANSACTION_SIZE if the transaction would exceed one of the limits
+ * LIMIT_TRANSACTION_*, or FAILURE_NO_MEMORY. After an error, the caller must not commit. */
+unsigned transaction_add_send(struct transaction *t,
+                              const struct transaction_target *target,
+                              const struct publish_fields *publish) MUST_USE;
+
+/* Appends the outcome of a delivery to the consumer with the index `client` in the connection.
+ * Takes ownership of settle->reason, also on failure. Returns the same errors as
+ * transaction_add_send(). */
+unsigned transaction_add_settlement(struct transaction *t,
+                                    uint32_t client,
+                                    const struct settle_fields *settle) MUST_USE;
+
+/* Creates the request that commits t for the connection `conn`, with a copy of `context`. Takes
+ * ownership of t, also on failure. Returns NULL if memory is exhausted. */
+struct request *transaction_request_new(struct transaction *t,
+                                        uint64_t conn,
+                                        struct slice context) MUST_USE;
+
+/* Returns an upper bound in bytes on the log records and the logged reply that one send to a queue
+ * causes. */
+size_t transaction_send_bytes(const struct publish_fields *publish);
+
+/* Returns an upper bound in bytes on the log records that one settlement causes. */
+size_t transaction_settlement_bytes(const struct settle_fields *settle);
+
+/* Returns true if rpc is a transaction whose sender needs no login. */
+static inline bool
+transaction_needs_no_login(const struct rpc_msg *rpc)
+{
+    return rpc->kind == RPC_TRANSACTION &&
+           CONTAINER_OF(rpc, const struct request, rpc)->transaction->credential.key !=
+               KEY_NONE;
+}
+
+#endif
