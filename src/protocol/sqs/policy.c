@@ -39,9 +39,9 @@ enter_object(struct json_walk *walk, struct slice text, size_t max_bytes)
 }
 
 static struct sqs_error
-refuse_syntax(const char *attribute, unsigned max_bytes)
+refuse_syntax(enum sqs_fault fault, const char *attribute, unsigned max_bytes)
 {
-    return sqs_refusef(FAULT_ATTRIBUTE_VALUE,
+    return sqs_refusef(fault,
                        "Invalid value for the parameter %s. Reason: It must be a JSON "
                        "object of at most %u bytes.",
                        attribute, max_bytes);
@@ -99,11 +99,11 @@ redrive_policy_parse(struct slice text, struct redrive_policy *ret_policy)
     const char *reason = NULL;
     *ret_policy = (struct redrive_policy){.max_receives = 0};
     if (!enter_object(&walk, text, REDRIVE_POLICY_BYTES))
-        return refuse_syntax(REDRIVE_POLICY, REDRIVE_POLICY_BYTES);
+        return refuse_syntax(FAULT_PARAMETER, REDRIVE_POLICY, REDRIVE_POLICY_BYTES);
     while (reason == NULL && json_walk_next(&walk, &item))
         reason = read_redrive_member(&item, ret_policy);
     if (reason == NULL &&
-        (ret_policy->queue.size == 0) != (ret_policy->max_receives == 0))
+        (ret_policy->queue.size == 0 || ret_policy->max_receives == 0))
         reason = ret_policy->queue.size == 0 ? "deadLetterTargetArn is missing"
                                              : "maxReceiveCount is missing";
     if (reason == NULL)
@@ -146,7 +146,8 @@ redrive_allow_policy_check(struct slice text)
 {
     struct json_walk walk;
     if (!enter_object(&walk, text, REDRIVE_POLICY_BYTES))
-        return refuse_syntax(METADATA_REDRIVE_ALLOW, REDRIVE_POLICY_BYTES);
+        return refuse_syntax(FAULT_ATTRIBUTE_VALUE, METADATA_REDRIVE_ALLOW,
+                             REDRIVE_POLICY_BYTES);
     const char *reason = read_allow_policy(&walk);
     return reason == NULL ? sqs_no_error()
                           : sqs_invalid_attribute(METADATA_REDRIVE_ALLOW, reason);
@@ -159,7 +160,8 @@ access_policy_check(struct slice text)
     struct json_item item;
     bool is_valid = true;
     if (!enter_object(&walk, text, ACCESS_POLICY_BYTES))
-        return refuse_syntax(METADATA_POLICY, ACCESS_POLICY_BYTES);
+        return refuse_syntax(FAULT_ATTRIBUTE_VALUE, METADATA_POLICY,
+                             ACCESS_POLICY_BYTES);
     while (is_valid && json_walk_next(&walk, &item)) {
         bool is_statement = is_text(item.key, "Statement");
         if (is_statement && item.type == JSON_ARRAY) {

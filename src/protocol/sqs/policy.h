@@ -8,8 +8,7 @@
 #define REDRIVE_POLICY "RedrivePolicy"
 
 struct redrive_policy {
-    /* The name of the dead-letter queue, borrowed from the policy's text. It is empty if the
-     * policy is an empty object. */
+    /* The name of the dead-letter queue, borrowed from the policy's text. */
     struct slice queue;
     uint32_t max_receives;
     bool
