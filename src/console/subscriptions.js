@@ -49,7 +49,7 @@ export function openBindDialog(given) {
     const request = { ...given, ...withoutUnusedScope(values) };
     const { created } = await runCommand("subscription/bind", request);
     closeDialog();
-    showToast(`${request.name} ${created ? "now receives" : "was already subscribed to"} the topic ${request.topic}.`);
+    showToast(`${request.name} ${created ? "is now" : "was already"} bound to the topic ${request.topic}.`);
   }
   const [label, name] = given.topic ? ["Queue", "name"] : ["Topic", "topic"];
   openDialog({
@@ -91,10 +91,10 @@ function unbindButton({ subscription: name, topic }, label) {
 
 /**
  * Returns the buttons that the signed-in key may use on a subscription. label identifies the subscription for screen
- * readers. replay() opens the replay dialog, and is undefined if the topic has no archive.
+ * readers. replay() opens the replay dialog.
  */
 export function subscriptionButtons(row, label, replay) {
-  const mayReplay = replay && row.state !== "paused" && !row.queue_missing && may(row.subscription, "manage");
+  const mayReplay = row.has_archive && row.state !== "paused" && !row.queue_missing && may(row.subscription, "manage");
   return [
     mayReplay && button("Replay", replay, { "aria-label": `Replay to ${label}` }),
     ownsTopic(row.topic) && pauseButton(row, label),
@@ -104,7 +104,7 @@ export function subscriptionButtons(row, label, replay) {
 
 /** Returns the section of the queue screen that lists the queue's topics, or null if the queue has none. */
 export function topicsOfQueue({ queue, bindings, binding_count: all }) {
-  if (all === 0) return null;
+  if (bindings.length === 0) return null;
   const link = (topic) => (maySee(topicName(topic)) ? h("a", { href: route("topic", topic) }, topic) : topic);
   const replay = ({ topic }) =>
     action(async () => {

@@ -42,8 +42,7 @@ function subscriptionName(row) {
 
 function subscriptions(topic) {
   const { topic: name, subscriptions: rows, subscription_count: all } = topic;
-  const replay = (row) => (topic.archive_since_ms ? () => openReplayDialog(row.queue, name, topic) : undefined);
-  const buttons = (row) => subscriptionButtons(row, row.queue, replay(row));
+  const buttons = (row) => subscriptionButtons(row, row.queue, () => openReplayDialog(row.queue, name, topic));
   return section(
     "Subscriptions",
     ownsTopic(name) && [

@@ -308,9 +308,9 @@ put_subscription_summary(struct report *r, const struct queue *q)
         count++;
         lag += subscription_lag(sub);
     }
-    json_put_u64(&r->w, "binding_count", count);
     if (worst == NULL)
         return;
+    json_put_u64(&r->w, "binding_count", count);
     if (count == 1)
         json_put_string(&r->w, "topic", name_plain_text(worst->topic->name));
     json_put_string(&r->w, "state", subscription_state_name(worst));

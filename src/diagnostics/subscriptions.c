@@ -48,6 +48,8 @@ subscription_put(struct json_writer *w,
     subscription_put_options(w, &f->options, policy_bytes);
     json_put_u64(w, "lag", subscription_lag(sub));
     json_put_u64(w, "missed", f->position.missed);
+    json_put_bool(w, "has_archive",
+                  sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] != 0);
     if (sub->queue == NULL)
         json_put_bool(w, "queue_missing", true);
     if (f->options.fallback.size > 0)

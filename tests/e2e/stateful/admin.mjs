@@ -66,10 +66,10 @@ function otherNodeId(random, nodes) {
 /** The generators of arguments, by the name of the argument. */
 const ARGUMENTS = {
   id,
-  name: ({ random, pools, command }) => pools.name(random, command.noun === "archive" ? "topic" : command.noun),
+  name: ({ random, pools, command }) => pools.name(random, { archive: "topic", subscription: "source" }[command.noun] ?? command.noun),
   queue: ({ queue }) => queue,
   topic: ({ random, pools }) => pools.name(random, "topic"),
-  subscription: ({ random, pools }) => pools.name(random, "subscription"),
+  subscription: ({ random, pools }) => pools.name(random, random.chance(0.7) ? "subscription" : "queue"),
   from: ({ random }) => time(random),
   to: ({ random, pools, schema }) => (schema.type === "integer" ? random.number(1, 3) : schema.examples ? time(random) : pools.name(random, "queue")),
   after: ({ random, pools, queue, schema }) => (schema.type === "integer" ? random.number(0, 1000) : pools.id(random, `message ${queue}`)),
@@ -78,6 +78,7 @@ const ARGUMENTS = {
   key: ({ random }) => messageKey(random),
   kinds: ({ random }) => random.list(0, 3, () => messageKind(random)).join(","),
   prefix: ({ random }) => subject(random),
+  policy: ({ random }) => random.text("", "{}", '{"kind":[{"exists":false}]}', '{"a":{"b":[{"numeric":[">",1]}]}}', '{"a":1}'),
   match: ({ random }) => random.text("body", "q", "1"),
   allow: ({ random }) => accessRules(random),
   address: ({ random }) => random.text("127.0.0.1:1", "127.0.0.1:2", "[::1]:1", "127.0.0.1:0", "127.0.0.1:65536"),
