@@ -15,6 +15,9 @@
 #define LIMIT_KEY_BYTES      128
 #define LIMIT_DELAY_SECS     172800
 #define LIMIT_CAPACITY       1024
+/* The maximum number of unacknowledged messages of an AMQP link. Only a link with the
+ * option LINK_MANY_UNSETTLED can exceed LIMIT_CAPACITY. */
+#define LIMIT_LINK_CAPACITY  16384
 #define LIMIT_LIST_COUNT     1600
 #define LIMIT_MESSAGES       1000000
 

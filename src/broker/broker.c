@@ -376,7 +376,9 @@ handle_closed(struct broker *b, struct client *c, struct signal *signal)
         struct leader_queue *lq = c->lq;
         c->is_timed_out = signal->is_timed_out;
         if (c->consumer != NULL)
-            c->consumer->has_detached = signal->is_orderly;
+            c->consumer->link_end = signal->is_orderly     ? LINK_END_DETACHED
+                                    : signal->is_node_loss ? LINK_END_NODE_LOST
+                                                           : LINK_END_CLIENT_LOST;
         client_gone(b, c, signal->frames_sent);
         dispatch(b, lq);
     } else {

@@ -91,6 +91,8 @@ delivery_of(const struct client *c, const struct message *m)
     d->has_id = true;
     if (c->is_link || c->is_extended || (m->deliveries > 1 && counts_deliveries(m)))
         d->deliveries = m->deliveries;
+    /* A message gets its history when it first returns to the queue. */
+    d->was_acquired = m->history != NULL && (c->link_options & LINK_STANDARD_OUTCOMES);
     if (m->delivery.source_queue == 0)
         return d;
     struct dead_delivery *dead = mem_realloc(d, sizeof *dead);

@@ -41,6 +41,7 @@
 #include "broker/transaction.h"
 #include "queue/dedup.h"
 #include "queue/waiting.h"
+#include "rpc/link_options.h"
 
 #define QUEUE_TYPE_COUNT 2
 /* Used in place of a batch number for output that need not wait for any commit. */
@@ -159,6 +160,15 @@ struct leader_queue {
     uint64_t trimmed_day[2];
 };
 
+/* The cause of the end of an AMQP link. */
+enum link_end {
+    /* The link's node shut down, failed, or did not reattach the link after a failover. This is the
+     * default, because a node that has failed reports nothing. */
+    LINK_END_NODE_LOST,
+    LINK_END_CLIENT_LOST, /* The link ended with an error, or its connection broke. */
+    LINK_END_DETACHED,    /* The client ended the link (signal.is_orderly). */
+};
+
 struct consumer {
     struct session *session;
     struct leader_queue *lq;
@@ -196,9 +206,9 @@ struct consumer {
     uint64_t round_robin_seq; /* See leader_queue.round_robin_seq. */
     /* These fields are zero except for AMQP links (broker/link.h). */
     bool is_presettled;
-    uint16_t
-        link_options;  /* The options of the link's last client under this leader. */
-    bool has_detached; /* True if the client has ended the link (signal.is_orderly). */
+    /* The options of the last client under this leader, as a mask of enum link_option. */
+    uint16_t link_options;
+    enum link_end link_end;
     struct credit_fields credit;
     struct list_node in_draining;
 };

@@ -18,7 +18,7 @@
 bool
 isolation_applies_to(const struct consumer *consumer)
 {
-    return consumer->is_extended ||
+    return consumer->is_extended || (consumer->link_options & LINK_STANDARD_OUTCOMES) ||
            consumer->lq->queue->settings[SETTING_MAX_DELIVERIES] > 0;
 }
 
@@ -27,7 +27,7 @@ isolation_is_suspect(const struct message *m)
 {
     unsigned losses = (unsigned)m->delivery.shared_losses + m->delivery.solo_losses;
     uint64_t max = m->queue->settings[SETTING_MAX_DELIVERIES];
-    uint64_t delivery = message_own_deliveries(m) + (m->state == MESSAGE_WAITING);
+    uint64_t delivery = message_attempts(m) + (m->state == MESSAGE_WAITING);
     return losses >= SUSPECT_LOSSES || (losses > 0 && max > 0 && delivery >= max);
 }
 

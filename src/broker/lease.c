@@ -71,7 +71,7 @@ return_one(struct broker *b, struct message *m, const struct record_return *back
     record.queue = q->number;
     record.back = *back;
     record.back.dead_order = how.dead_order;
-    if (back->cause == RETURN_INTERRUPTED)
+    if (back->cause == RETURN_INTERRUPTED || back->cause == RETURN_NODE_LOSS)
         how.counts_cb = NULL; /* The delivery counts, but it has not failed. */
     message_return(b->state, m, &record.back, &how);
     requeue_end(q, &how);
@@ -111,6 +111,17 @@ requeue_interrupted(struct broker *b, struct message *m, uint8_t kind)
     return return_one(b, m, &back);
 }
 
+void
+requeue_after_node_loss(struct broker *b, struct message *m)
+{
+    struct record_return back = {.id = m->id,
+                                 .ready_ms = m->ready_ms,
+                                 .order = m->order,
+                                 .cause = RETURN_NODE_LOSS,
+                                 .history_kind = MSG_HISTORY_NODE_LOST};
+    return_one(b, m, &back);
+}
+
 uint64_t
 requeue_released(struct broker *b, struct message *m, uint64_t ready_ms)
 {
@@ -137,6 +148,11 @@ requeue_failed(struct broker *b,
         .cause = (uint8_t)cause,
         .history_kind = kind,
     };
+    if ((consumer_of(m->consumer)->link_options & LINK_STANDARD_OUTCOMES) &&
+        m->queue->settings[SETTING_RETRY_DELAY_SECS] == 0) {
+        back.ready_ms = m->ready_ms;
+        back.order = m->order;
+    }
     return return_one(b, m, &back);
 }
 

@@ -22,14 +22,15 @@
 
 /* Creates a queue on first use. Returns 0 or an error code. */
 static unsigned
-create(struct broker *b, struct slice name)
+create(struct broker *b, struct slice name, uint16_t options)
 {
     struct queue_spec spec = {.name = name, .tier = TIER_STANDARD};
     uint64_t batch;
     if (b->has_memory_pressure)
         return FAILURE_NO_MEMORY;
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
-    spec.settings[SETTING_ON_REJECT] = POLICY_DISCARD;
+    if (!(options & LINK_STANDARD_OUTCOMES))
+        spec.settings[SETTING_ON_REJECT] = POLICY_DISCARD;
     if (spec.settings[SETTING_MAX_DELIVERIES] == 0)
         spec.settings[SETTING_MAX_DELIVERIES] = AUTO_DELIVERIES;
     if (spec.settings[SETTING_DELETE_UNUSED_SECS] == 0)
@@ -80,9 +81,10 @@ link_check_target(struct broker *b,
         return FAILURE_DENIED;
     if (found == NULL && name_is_topic(name))
         return FAILURE_NO_TOPIC;
-    /* A link must not create a queue with the name of a topic. Its address is probably a mistake, and the queue would
+    /* Most links must not create a queue with the name of a topic. The address is probably a mistake, and the queue would
      * take the messages of clients that reach the topic by its plain name. */
-    if (found == NULL && state_topic_by_name(b->state, name) != NULL)
+    if (found == NULL && !link->may_share_topic_name &&
+        state_topic_by_name(b->state, name) != NULL)
         return FAILURE_TOPIC_ADDRESS;
     return 0;
 }
@@ -93,7 +95,7 @@ link_create_target(struct broker *b, const struct link_fields *link)
     if (!link->may_create)
         return FAILURE_NO_QUEUE;
     broker_set_actor(b, &link->actor);
-    unsigned code = create(b, slice_of(link->name, link->name_size));
+    unsigned code = create(b, slice_of(link->name, link->name_size), link->options);
     broker_set_actor(b, NULL);
     return code;
 }
@@ -124,6 +126,17 @@ find_lq(struct broker *b,
                               QUOTA_LINKS);
 }
 
+/* Returns the maximum number of unacked messages for a consuming link. If an operator has
+ * lowered the queue's max-subscriber-capacity, that setting applies to every link. */
+static uint32_t
+capacity_of(const struct client *c)
+{
+    uint32_t max = (uint32_t)session_max_capacity(c->lq->queue);
+    return max == LIMIT_CAPACITY && (c->link_options & LINK_MANY_UNSETTLED)
+               ? LIMIT_LINK_CAPACITY
+               : max;
+}
+
 void
 link_attach(struct broker *b, struct request *login)
 {
@@ -137,7 +150,7 @@ link_attach(struct broker *b, struct request *login)
     }
     struct client *c = client_log_in(b, lq, login);
     if (c->role == ROLE_SUBSCRIBER) {
-        session_begin(b, c, (uint32_t)session_max_capacity(lq->queue));
+        session_begin(b, c, capacity_of(c));
         c->consumer->is_presettled = login->login->link.is_presettled;
         c->consumer->link_options = c->link_options;
         c->consumer->round_robin_seq = ++lq->round_robin_seq;

@@ -189,7 +189,7 @@ broker_await_gateways(struct broker *b, bool is_awaiting)
 
 /* Requeued messages are dispatched only after all of the gateway's clients are removed,
  * so that none of them receives one. Every delivery to an AMQP link is assumed to have
- * been sent, and counts as a delivery attempt. */
+ * been sent. */
 void
 broker_close_origin(struct broker *b, uint16_t origin)
 {

@@ -238,7 +238,7 @@ holds_volatile(const struct session *x)
 }
 
 /* The end of a session causes at most one RETURN record for each unacked message. */
-BATCH_ASSERT_BOUNDED(LIMIT_CAPACITY, 0);
+BATCH_ASSERT_BOUNDED(LIMIT_LINK_CAPACITY, 0);
 
 /* Requeues the messages that were never sent, without counting their deliveries. A
  * link's messages return to their old positions. Other messages get new order
@@ -272,8 +272,8 @@ return_all_lost(struct broker *b, const struct session *x, uint8_t kind)
     }
 }
 
-/* Requeues the messages that an AMQP client had received when it ended its link. Most
- * of them were only prefetched, so their deliveries count, but not as failures or as
+/* Requeues the messages that an AMQP client had received when it ended a link without
+ * the option LINK_STANDARD_OUTCOMES. Most of them were only prefetched, so their deliveries count, but not as failures or as
  * losses (broker/isolation.h).
  *
  * The oldest message is treated differently, because an application that fails on a
@@ -293,11 +293,32 @@ return_all_detached(struct broker *b, const struct consumer *consumer)
             continue;
         if (is_oldest && consumer->settled_ms == 0)
             (void)requeue_failed(b, m, RETURN_RELEASED, MSG_HISTORY_DETACHED);
-        else if (is_oldest && max > 0 && message_own_deliveries(m) >= max)
+        else if (is_oldest && max > 0 && message_attempts(m) >= max)
             (void)requeue_interrupted(b, m, MSG_HISTORY_DETACHED);
         else
             (void)requeue_failed(b, m, RETURN_INTERRUPTED, MSG_HISTORY_DETACHED);
         is_oldest = false;
+    }
+}
+
+/* Marks all messages of a session as unseen, so that their deliveries do not count. A client
+ * that follows the AMQP standard reports the messages that it has failed to process before it
+ * ends its link. The remaining messages were only prefetched. */
+static void
+mark_all_unseen(const struct session *x)
+{
+    LIST_FOREACH (node, &x->unacked)
+        CONTAINER_OF(node, struct message, in_unacked)->is_unseen = true;
+}
+
+/* Requeues the messages that an AMQP client may have received before its node was lost. */
+static void
+return_all_of_lost_node(struct broker *b, const struct session *x)
+{
+    LIST_FOREACH_SAFE (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (!m->is_unseen)
+            requeue_after_node_loss(b, m);
     }
 }
 
@@ -329,6 +350,28 @@ history_kind_of(const struct session *x, enum session_ending ending)
     return x->is_link ? MSG_HISTORY_DETACHED : MSG_HISTORY_EXPIRED;
 }
 
+/* Applies the rules for the messages that an ending consumer may have received. Any message
+ * that stays in the session is requeued when the session ends. */
+static void
+return_all_sent(struct broker *b,
+                const struct consumer *consumer,
+                enum session_ending ending)
+{
+    const struct session *x = consumer->session;
+    bool has_detached = consumer->link_end == LINK_END_DETACHED;
+    if (consumer->is_revoked)
+        return_all_revoked(b, x);
+    else if (has_detached && (consumer->link_options & LINK_STANDARD_OUTCOMES))
+        mark_all_unseen(x);
+    else if (has_detached)
+        return_all_detached(b, consumer);
+    else if (x->is_link && ending == ENDING_LOST &&
+             consumer->link_end == LINK_END_NODE_LOST)
+        return_all_of_lost_node(b, x);
+    else if (ending != ENDING_LOGOUT && isolation_applies_to(consumer))
+        return_all_lost(b, x, history_kind_of(x, ending));
+}
+
 /* Ends a session and requeues its unacked messages, using the timestamp of the open
  * batch as the current time.
  *
@@ -345,12 +388,7 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
            !tree_is_linked(&consumer->in_saved));
     bool has_volatile = holds_volatile(x);
     b->released += 1 + x->unacked_count;
-    if (consumer->is_revoked)
-        return_all_revoked(b, x);
-    else if (consumer->has_detached)
-        return_all_detached(b, consumer);
-    else if (ending != ENDING_LOGOUT && isolation_applies_to(consumer))
-        return_all_lost(b, x, history_kind_of(x, ending));
+    return_all_sent(b, consumer, ending);
     uint64_t timestamp_ms = batch_begin_now(b, false);
     struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
     return_all_unseen(b, x);

@@ -84,6 +84,17 @@ type_of(const struct message *m, bool is_ack)
     return m->state == MESSAGE_WAITING ? RECORD_DELETE : RECORD_ACK;
 }
 
+/* Returns true if the rejected message m must be dead-lettered although its queue discards
+ * rejected messages. A queue that was created through the address queues/NAME has that setting,
+ * which a consumer with standard outcomes does not expect. */
+static bool
+overrides_discard(const struct message *m)
+{
+    return m->queue->settings[SETTING_ON_REJECT] == POLICY_DISCARD &&
+           m->state == MESSAGE_UNACKED &&
+           (consumer_of(m->consumer)->link_options & LINK_STANDARD_OUTCOMES);
+}
+
 uint64_t
 settle_message(struct broker *b,
                struct leader_queue *lq,
@@ -110,6 +121,11 @@ settle_message(struct broker *b,
     } else {
         struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
         fields.dead_order = how.dead_order;
+        if (overrides_discard(m)) {
+            how.never_discards = true;
+            type = RECORD_MOVE_TO_DLQ;
+            fields.cause = MOVE_REJECTED;
+        }
         message_dead_letter(b->state, m, DEAD_NACK, &how);
     }
     batch_add_message(b, lq, type, &fields);
@@ -136,6 +152,10 @@ apply_outcome(struct broker *b, struct message *m, const struct settle_fields *s
         return requeue_in_place(b, m);
     if (settle->outcome == OUTCOME_INTERRUPTED)
         return requeue_interrupted(b, m, MSG_HISTORY_RELEASED);
+    if (settle->outcome == OUTCOME_FAILED) {
+        m->was_retried = true;
+        return requeue_failed(b, m, RETURN_RETRY, MSG_HISTORY_RELEASED);
+    }
     if (settle->outcome == OUTCOME_RELEASE)
         return requeue_released(b, m, release_time_ms(b, m, settle));
     return settle_message(b, leader_queue_of(m->queue), m,

@@ -37,6 +37,7 @@ const EVENT_REASONS = {
   "link-end": "The consumer's AMQP link ended",
   released: "The consumer requested a retry",
   "session-end": "The consumer's session ended",
+  "node-lost": "The node that the consumer was connected to shut down or failed",
   "credential-revoked": "The consumer's access key or password was revoked",
   "session-ended-by-operator": "An operator ended the session",
 };

@@ -168,6 +168,7 @@ record_signal(struct gateway_client *client, const struct signal *signal)
     client->is_closed = signal->rpc.kind == RPC_CLOSED;
     client->is_timed_out = signal->is_timed_out;
     client->is_orderly = signal->is_orderly;
+    client->is_node_loss = signal->is_node_loss;
 }
 
 void
@@ -237,7 +238,8 @@ gateway_client_put_closed(struct gateway *g, const struct gateway_client *client
                               client->reattach_state.frames_sent,
                               client->reattach_state.bytes_sent,
                               client->is_timed_out,
-                              client->is_orderly};
+                              client->is_orderly,
+                              client->is_node_loss};
     channel_put(&g->channel, &signal->rpc);
 }
 

@@ -31,6 +31,7 @@ struct gateway_client {
     bool is_closed;
     bool is_timed_out;       /* See signal.is_timed_out. */
     bool is_orderly;         /* See signal.is_orderly. */
+    bool is_node_loss;       /* See signal.is_node_loss. */
     uint64_t orphaned_bytes; /* The memory of the requests pending at the close. */
     struct reattach_state reattach_state;
     /* For a consumer, its identity (rpc/identity.h), which the gateway sends to a new

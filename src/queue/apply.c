@@ -75,10 +75,13 @@ static void
 apply_dead_letter(struct state *s,
                   struct message *m,
                   enum dead_reason reason,
+                  bool never_discards,
                   const struct record_message *fields,
                   uint64_t now_ms)
 {
-    struct requeue how = {.now_ms = now_ms, .dead_order = fields->dead_order};
+    struct requeue how = {.now_ms = now_ms,
+                          .dead_order = fields->dead_order,
+                          .never_discards = never_discards};
     message_dead_letter(s, m, reason, &how);
 }
 
@@ -100,7 +103,7 @@ apply_message(struct state *s,
     } else if (type == RECORD_NACK) {
         assert(m->state == MESSAGE_UNACKED &&
                "the record nacks a message that is not delivered to a session");
-        apply_dead_letter(s, m, DEAD_NACK, fields, now_ms);
+        apply_dead_letter(s, m, DEAD_NACK, false, fields, now_ms);
     } else if (type == RECORD_DELETE) {
         assert(m->state != MESSAGE_DEAD && "a DELETE record refers to a dead letter");
         message_remove(s, m);
@@ -109,8 +112,10 @@ apply_message(struct state *s,
             [MOVE_REQUESTED] = DEAD_MOVED,
             [MOVE_DAMAGED] = DEAD_DAMAGED,
             [MOVE_EXHAUSTED] = DEAD_ATTEMPTS,
+            [MOVE_REJECTED] = DEAD_NACK,
         };
-        apply_dead_letter(s, m, reasons[fields->cause], fields, now_ms);
+        apply_dead_letter(s, m, reasons[fields->cause], fields->cause == MOVE_REJECTED,
+                          fields, now_ms);
     } else if (type == RECORD_DLQ_DELETE) {
         assert(m->state == MESSAGE_DEAD &&
                "a DLQ_DELETE record refers to a message that is not a dead letter");

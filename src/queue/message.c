@@ -104,7 +104,8 @@ count_delivery(const struct message *m,
 void
 message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms)
 {
-    assert(m->queue == to->queue && to->unacked_count < LIMIT_CAPACITY);
+    assert(m->queue == to->queue &&
+           to->unacked_count < session_capacity_limit(to->is_link));
     struct message_position position = message_position(m);
     count_delivery(m, now_ms, &position);
     position.state = MESSAGE_UNACKED;
@@ -185,6 +186,7 @@ message_redrive(struct state *s,
     position.deliveries = position.delivery.deliveries_before = 0;
     position.delivery.retries = 0;
     position.delivery.shared_losses = position.delivery.solo_losses = 0;
+    position.delivery.node_losses = 0;
     position_renew(&position, &m->fields, now_ms);
     if (to != m->queue) {
         position.queue = to;

@@ -437,7 +437,8 @@ static bool
 has_failure_details(const struct delivery_info *delivery)
 {
     return delivery->retries != 0 || delivery_flags(delivery) != 0 ||
-           delivery->shared_losses != 0 || delivery->solo_losses != 0;
+           delivery->shared_losses != 0 || delivery->solo_losses != 0 ||
+           delivery->node_losses != 0;
 }
 
 bool
@@ -463,6 +464,8 @@ snapshot_delivery_put(struct bytes *out, const struct message *m)
         bytes_put_u8(out, m->delivery.shared_losses);
         bytes_put_u8(out, m->delivery.solo_losses);
     }
+    if (m->delivery.node_losses != 0)
+        bytes_put_u8(out, m->delivery.node_losses);
 }
 
 void
@@ -482,6 +485,8 @@ snapshot_delivery_get(struct reader *r, struct message *m)
         m->delivery.shared_losses = read_u8(r);
         m->delivery.solo_losses = read_u8(r);
     }
+    if (reader_left(r) > 0)
+        m->delivery.node_losses = read_u8(r);
     if (m->delivery.deliveries_before > m->deliveries || (flags & ~DELIVERY_FLAGS) != 0)
         r->bad = true;
 }
@@ -532,6 +537,7 @@ digest_message(const struct message *m)
         if (has_failure_details(&m->delivery))
             h = digest_mix(h, (uint64_t)m->delivery.retries << 40 |
                                   (uint64_t)delivery_flags(&m->delivery) << 32 |
+                                  (uint64_t)m->delivery.node_losses << 16 |
                                   (uint64_t)m->delivery.shared_losses << 8 |
                                   m->delivery.solo_losses);
     }

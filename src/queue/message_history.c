@@ -40,6 +40,7 @@ static const struct {
     [MSG_HISTORY_TIMED_OUT] = {"returned", "ack-timeout"},
     [MSG_HISTORY_BLOCKED] = {"returned", "blocked"},
     [MSG_HISTORY_ATTEMPT] = {"delivered", ""},
+    [MSG_HISTORY_NODE_LOST] = {"returned", "node-lost"},
 };
 
 const char *

@@ -44,6 +44,8 @@ enum msg_history_kind {
         15, /* Requeued because its consumer's credential was revoked. */
     /* Leased by a receive request that can be repeated (broker/attempts.h). */
     MSG_HISTORY_ATTEMPT = 16,
+    /* Requeued because the node of its AMQP consumer shut down or failed. */
+    MSG_HISTORY_NODE_LOST = 17,
     MSG_HISTORY_KIND_COUNT
 };
 

@@ -58,6 +58,10 @@ struct delivery_info {
      * at 0 when a consumer returns the message, in a dead-letter queue and after a redrive. */
     uint8_t shared_losses;
     uint8_t solo_losses;
+    /* The number of deliveries that ended because a node shut down or failed. They do not
+     * count towards max-deliveries. The number restarts at 0 in a dead-letter queue and
+     * after a redrive. */
+    uint8_t node_losses;
 };
 
 struct message {
@@ -377,6 +381,21 @@ message_own_deliveries(const struct message *m)
     return m->deliveries - m->delivery.deliveries_before;
 }
 
+/* Returns the number of the message's deliveries that count towards max-deliveries. */
+static inline uint32_t
+message_attempts(const struct message *m)
+{
+    uint32_t own = message_own_deliveries(m);
+    return own > m->delivery.node_losses ? own - m->delivery.node_losses : 0;
+}
+
+/* Returns the maximum capacity of an AMQP link's session or of another session. */
+static inline uint32_t
+session_capacity_limit(bool is_link)
+{
+    return is_link ? LIMIT_LINK_CAPACITY : LIMIT_CAPACITY;
+}
+
 /* Returns true if the message has had max-deliveries in a queue whose exhaust-on is
  * `delivery`. The leader must then dead-letter or discard it instead of delivering it. */
 static inline bool
@@ -385,7 +404,7 @@ message_is_exhausted(const struct message *m)
     const uint64_t *settings = m->queue->settings;
     return settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY &&
            settings[SETTING_MAX_DELIVERIES] > 0 &&
-           message_own_deliveries(m) >= settings[SETTING_MAX_DELIVERIES];
+           message_attempts(m) >= settings[SETTING_MAX_DELIVERIES];
 }
 
 /* Returns the time at which the message's retention period and time to live started. */

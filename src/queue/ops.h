@@ -102,7 +102,10 @@ struct requeue {
     uint32_t exhausted;
     /* If set, the message was never sent, so the delivery does not count. */
     bool is_unseen;
-    bool is_retry; /* If set, the failed delivery counts towards max-retries. */
+    bool is_retry;     /* If set, the failed delivery counts towards max-retries. */
+    bool is_node_loss; /* If set, the delivery does not count towards max-deliveries. */
+    bool
+        never_discards; /* If set, a message is dead-lettered even if on-reject is discard. */
     enum blame blame;
     /* Leader only, may be NULL. Called for each message that becomes waiting, possibly
      * in another queue. */

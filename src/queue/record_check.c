@@ -259,8 +259,10 @@ session_is_valid(enum record_type type, const struct record_session *session)
         return false;
     if (type == RECORD_SESSION_END || type == RECORD_SESSION_CLOSE)
         return is_number(session->order);
-    if (type == RECORD_SESSION_OPEN || type == RECORD_LINK_OPEN ||
-        type == RECORD_SESSION_RESUME || type == RECORD_SESSION_CAPACITY)
+    if (type == RECORD_LINK_OPEN)
+        return session->capacity <= LIMIT_LINK_CAPACITY;
+    if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME ||
+        type == RECORD_SESSION_CAPACITY)
         return session->capacity <= LIMIT_CAPACITY;
     return true;
 }

@@ -155,6 +155,7 @@ enum move_cause {
     MOVE_REQUESTED, /* An administrator asked for it. */
     MOVE_DAMAGED,   /* The leader found the body corrupt. */
     MOVE_EXHAUSTED, /* See message_is_exhausted(). */
+    MOVE_REJECTED, /* A consumer rejected it, and the queue's on-reject does not apply. */
     MOVE_CAUSE_COUNT
 };
 
@@ -196,7 +197,8 @@ enum return_cause {
     RETURN_RELEASED,
     /* No consumer has started to process the message, so the delivery does not count. */
     RETURN_UNSEEN,
-    /* A WebSocket consumer asked for a retry, which counts towards max-retries. */
+    /* A WebSocket consumer asked for a retry, or an AMQP consumer reported a failed delivery.
+     * Both count towards max-retries. */
     RETURN_RETRY,
     /* The consumer shut down while it was processing the message, which is not a failure. */
     RETURN_INTERRUPTED,
@@ -204,6 +206,9 @@ enum return_cause {
     RETURN_SOLO_LOSS,
     /* The consumer was lost while it had other messages too, any of which may be the cause. */
     RETURN_SHARED_LOSS,
+    /* The node of an AMQP consumer shut down or failed. The next consumer sees a higher
+     * delivery count, but the delivery does not count towards max-deliveries. */
+    RETURN_NODE_LOSS,
     RETURN_CAUSES
 };
 

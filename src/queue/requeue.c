@@ -45,7 +45,7 @@ is_exhausted(const struct message *m, const struct requeue *how)
         m->queue->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY)
         return false;
     if (max_deliveries > 0)
-        return message_own_deliveries(m) >= max_deliveries;
+        return message_attempts(m) >= max_deliveries;
     if (how->blame == BLAME_SOLO_LOSS)
         return max_retries > 0 && m->delivery.solo_losses + 1 >= LIMIT_SOLO_LOSSES;
     return how->is_retry && max_retries > 0 && m->delivery.retries + 1u >= max_retries;
@@ -70,7 +70,7 @@ static uint64_t
 retry_delay_ms(const struct message *m)
 {
     return doubled_delay_ms(m->queue, m->queue->settings[SETTING_RETRY_DELAY_SECS],
-                            message_own_deliveries(m));
+                            message_attempts(m));
 }
 
 uint64_t
@@ -113,6 +113,8 @@ count_loss(struct delivery_info *delivery, const struct requeue *how)
         delivery->solo_losses++;
     if (how->blame == BLAME_SHARED_LOSS && delivery->shared_losses < UINT8_MAX)
         delivery->shared_losses++;
+    if (how->is_node_loss && delivery->node_losses < UINT8_MAX)
+        delivery->node_losses++;
     /* If the consumer itself has reported the failure, the message did not crash it.
      * The message is then no longer blamed for the consumers that were lost earlier. */
     if (how->blame == BLAME_FAILURE && !how->is_unseen &&
@@ -190,7 +192,9 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
         ready_ms = m->ready_ms;
     uint64_t order = is_in_place || keys_keep_order(m->queue) ? m->order : how->order++;
     struct message_position position = message_waiting_position(m, order, ready_ms);
-    position.deliveries -= !counts;
+    /* If the count of node losses is at its maximum, the delivery is not counted at all. */
+    position.deliveries -=
+        !counts || (how->is_node_loss && m->delivery.node_losses == UINT8_MAX);
     if (how->is_retry && position.delivery.retries < LIMIT_RETRIES)
         position.delivery.retries++;
     count_loss(&position.delivery, how);
@@ -212,9 +216,11 @@ message_return(struct state *s,
     how->kind = back->history_kind != 0 ? back->history_kind : MSG_HISTORY_RELEASED;
     how->is_unseen = back->cause == RETURN_UNSEEN;
     how->is_retry = back->cause == RETURN_RETRY;
+    how->is_node_loss = back->cause == RETURN_NODE_LOSS;
+    bool is_blameless = how->is_node_loss || back->cause == RETURN_INTERRUPTED;
     how->blame = back->cause == RETURN_SOLO_LOSS     ? BLAME_SOLO_LOSS
                  : back->cause == RETURN_SHARED_LOSS ? BLAME_SHARED_LOSS
-                 : back->cause == RETURN_INTERRUPTED ? BLAME_NONE
+                 : is_blameless                      ? BLAME_NONE
                                                      : BLAME_FAILURE;
     message_requeue(s, m, how);
 }
@@ -230,7 +236,7 @@ message_dead_letter(struct state *s,
     enum setting_id policy =
         reason == DEAD_ATTEMPTS ? SETTING_ON_EXHAUSTED : SETTING_ON_REJECT;
     bool is_discarded = reason != DEAD_MOVED && reason != DEAD_DAMAGED &&
-                        q->settings[policy] == POLICY_DISCARD;
+                        !how->never_discards && q->settings[policy] == POLICY_DISCARD;
     /* The dead-letter queue can already have a message with this id, but only if it is
      * a topic message. If that copy came from this queue, this message is a
      * replay that has failed again, and it is removed. If the copy came from another
@@ -261,6 +267,7 @@ message_dead_letter(struct state *s,
     position.delivery.deliveries_before = m->deliveries;
     position.delivery.retries = 0;
     position.delivery.shared_losses = position.delivery.solo_losses = 0;
+    position.delivery.node_losses = 0;
     /* Only a dedicated queue's dead letter starts a new retention period. For other queues
      * the period continues, as in SQS. */
     if (q->is_dedicated)

@@ -28,7 +28,7 @@ session_open(struct state *s,
 {
     assert(fields->session >= q->next_session && "session numbers must increase");
     assert(queue_session(q, &fields->id) == NULL && "the session id is in use");
-    assert(fields->capacity <= LIMIT_CAPACITY);
+    assert(fields->capacity <= session_capacity_limit(is_link));
     struct session *x = mem_calloc(1, sizeof *x);
     x->queue = q;
     x->id = fields->id;

@@ -90,7 +90,8 @@ static const struct setting_info table[SETTING_COUNT] = {
         "dead-lettered or discarded."},
     [SETTING_ON_REJECT] = {"on-reject", false, GUARD_MANAGE,
         POLICY_DEAD_LETTER, POLICY_DISCARD, POLICY_DEAD_LETTER, POLICY_DEAD_LETTER,
-        "Whether a message that a consumer rejects is dead-lettered or discarded."},
+        "Whether a message that a consumer rejects is dead-lettered or discarded. "
+        "AMQP consumers on a plain address always dead-letter it."},
     [SETTING_DEAD_LETTER_QUEUE] = {"dead-letter-queue", false,
         GUARD_TARGET, 0, UINT32_MAX, 0, 0,
         "The queue that receives the dead letters as ordinary messages. Without one, "
@@ -166,7 +167,8 @@ static const struct setting_info table[SETTING_COUNT] = {
         "The minimum time between two notifications about new dead letters."},
     [SETTING_MAX_RETRIES] = {"max-retries", false,
         GUARD_MANAGE, 0, LIMIT_RETRIES, 20, 20,
-        "How often WebSocket consumers may ask to retry a message before it is "
+        "How often WebSocket consumers, and AMQP consumers on a plain address, may ask "
+        "to retry a message before it is "
         "dead-lettered. 0 means no limit. It is ignored if max-deliveries is set."},
     [SETTING_CONSUMER_TIMEOUT_SECS] = {"consumer-timeout-secs", false,
         GUARD_MANAGE, 0, DAY_SECS, 300, 300,

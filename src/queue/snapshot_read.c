@@ -44,7 +44,7 @@ static bool
 unacked_is_free(const struct session *x, const struct message_position *position)
 {
     if (position->since == 0 || position->since >= x->next_unacked ||
-        x->unacked_count >= LIMIT_CAPACITY)
+        x->unacked_count >= session_capacity_limit(x->is_link))
         return false;
     const struct list_node *node = unacked_last_until(x, position->since);
     return node == &x->unacked.head ||
@@ -323,7 +323,8 @@ load_queue(struct snapshot_loader *l, struct reader *r)
 static bool
 session_is_valid(const struct queue *q, const struct session *x, uint8_t flags)
 {
-    return x->number < q->next_session && flags < 16 && x->capacity <= LIMIT_CAPACITY &&
+    return x->number < q->next_session && flags < 16 &&
+           x->capacity <= session_capacity_limit(x->is_link) &&
            x->saved_ms < RECORD_TIME_LIMIT && x->next_unacked > 0 &&
            x->next_unacked <= RECORD_NUMBER_LIMIT &&
            (x->has_prev || uuid_is_zero(&x->prev_id)) &&

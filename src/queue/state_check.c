@@ -174,7 +174,9 @@ fault_of_session(const struct queue *q, const struct session *x)
         return "cannot be found by its id";
     if (x->has_prev && !x->is_prev_forgotten && queue_session(q, &x->prev_id) != x)
         return "cannot be found by its previous id";
-    return x->capacity <= LIMIT_CAPACITY ? NULL : "has a capacity above the limit";
+    return x->capacity <= session_capacity_limit(x->is_link)
+               ? NULL
+               : "has a capacity above the limit";
 }
 
 /* Reports a fault unless a stored counter equals the actual count. */

@@ -19,7 +19,7 @@
 /* Upper bounds on the encoded sizes of a message's optional fields (without the attributes
  * and the envelope themselves), of its delivery details, and of the parts of its history. */
 #define OPTIONAL_FIELDS_BYTES 32
-#define DELIVERY_BYTES        29
+#define DELIVERY_BYTES        30
 #define HISTORY_HEADER_BYTES  5
 #define HISTORY_EVENT_BYTES   17
 

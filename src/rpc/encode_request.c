@@ -92,6 +92,7 @@ code_login(struct codec *c, struct login_fields *l)
     CODE(c, l->link.key);
     CODE(c, l->link.generation);
     CODE(c, l->link.may_create);
+    CODE(c, l->link.may_share_topic_name);
     CODE(c, l->link.is_presettled);
     CODE(c, l->link.options);
     code_verdict(c, &l->link.verdict);
@@ -390,6 +391,7 @@ code_signal(struct codec *c, struct signal *signal)
     CODE(c, signal->bytes_sent);
     CODE(c, signal->is_timed_out);
     CODE(c, signal->is_orderly);
+    CODE(c, signal->is_node_loss);
 }
 
 /* --- Dispatch by kind. Fields that determine the allocation size come first --- */

@@ -326,6 +326,7 @@ code_delivery(struct codec *c, struct delivery *d)
     if (CODE(c, d->is_presettled))
         code_rpc_seq(c, &d->rpc);
     CODE(c, d->deliveries);
+    CODE(c, d->was_acquired);
     if (d->has_dead_letter)
         code_dead_letter(c, &((struct dead_delivery *)(void *)d)->dead_letter);
     code_body(c, form, &d->id, &d->body, &d->fields);

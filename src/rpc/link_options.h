@@ -15,7 +15,7 @@ enum link_option {
     /* A message may have an AmqpSequence body and any subject, and its
      * absolute-expiry-time applies. */
     LINK_STANDARD_MESSAGES = 1 << 2,
-    /* The queue's max-subscriber-capacity does not limit the unsettled deliveries. */
+    /* A consumer may have up to LIMIT_LINK_CAPACITY unsettled deliveries. */
     LINK_MANY_UNSETTLED = 1 << 3,
     /* Transfers and outcomes may be part of a transaction. */
     LINK_TRANSACTIONS = 1 << 4,

@@ -9,7 +9,7 @@
 
 #include "rpc/rpc.h"
 
-#define REATTACH_SENT_MAX (2 * LIMIT_CAPACITY)
+#define REATTACH_SENT_MAX (2 * LIMIT_LINK_CAPACITY)
 
 /* The client state that is not replicated and is therefore lost when the leader
  * changes. */

@@ -202,6 +202,10 @@ enum outcome {
     /* The consumer shut down while it was processing the message. The message returns to
      * its old position. The delivery counts, but not as a retry or a failure. */
     OUTCOME_INTERRUPTED,
+    /* The consumer failed to process the message. The delivery counts towards max-deliveries
+     * or max-retries. The message returns to its old position, unless the queue has a retry
+     * delay. */
+    OUTCOME_FAILED,
     /* The protocol could not send the message, or the consumer has not started to process
      * it. The message returns to its old position, and the delivery does not count. */
     OUTCOME_UNSEEN,
@@ -356,6 +360,8 @@ struct link_fields {
     uint32_t key;        /* The number of the client's access key, or KEY_ANONYMOUS. */
     uint32_t generation; /* See struct credential. */
     bool may_create;     /* If set, the queue is created if it does not exist. */
+    /* If set, the queue is created even if a topic has the same plain name. */
+    bool may_share_topic_name;
     /* If set, messages are removed when they are delivered, without an ack. */
     bool is_presettled;
     uint16_t options; /* A mask of enum link_option (rpc/link_options.h). */
@@ -559,6 +565,9 @@ struct signal {
     /* For RPC_CLOSED, true if an AMQP client ended the link with a detach, end or close
      * frame. */
     bool is_orderly;
+    /* For RPC_CLOSED, true if the node ended an AMQP link because the node is shutting down
+     * or has lost contact with the leader. */
+    bool is_node_loss;
 };
 
 #define DELIVERY_EXTRA_BYTES 128
@@ -572,6 +581,9 @@ struct delivery {
     /* True if the message has already been removed from its queue, so that no ack is
      * expected. */
     bool is_presettled;
+    /* True if the message has returned to the queue from an earlier delivery, even from one
+     * that did not count. Set only for links with the option LINK_STANDARD_OUTCOMES. */
+    bool was_acquired;
     /* An owned reference to the body, message key, attributes and envelope, in that
      * order. */
     struct blob *body;

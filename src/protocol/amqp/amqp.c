@@ -181,11 +181,11 @@ on_frame(struct amqp *a, const uint8_t *frame)
         return true;
     }
     uint8_t kind = performative.descriptor;
-    if (kind == AMQP_DETACH || kind == AMQP_END || kind == AMQP_CLOSE) {
-        a->is_detach_waiting = a->stream->is_busy = a->stream->pending_requests > 0;
-        if (a->is_detach_waiting)
+    if (kind == AMQP_DETACH || kind == AMQP_END || kind == AMQP_CLOSE ||
+        a->is_detach_waiting) {
+        if (amqp_must_await_replies(a))
             return false;
-        /* The detach, end or close no longer has to wait, so resume the transfers that
+        /* The frame no longer has to wait, so resume the transfers that
          * were paused for it. */
         a->is_due = !list_is_empty(&a->due);
     }
@@ -194,7 +194,7 @@ on_frame(struct amqp *a, const uint8_t *frame)
     else
         amqp_on_performative(a, (uint16_t)(frame[6] << 8 | frame[7]), &performative,
                              body);
-    return a->settling_end == 0;
+    return a->settling_end == 0 && !a->is_detach_waiting;
 }
 
 /* Handles one protocol header or frame and returns its size. Returns 0 if the frame is
@@ -377,9 +377,10 @@ end(struct stream *s, enum close_reason reason)
     struct amqp *a = s->state;
     switch (reason) {
     case CLOSE_REASON_STOPPING:
-        amqp_close(a, ENDING_SILENT,
-                   AMQP_ERROR_OF("connection:forced",
-                                 "This node is shutting down. Reconnect to any node."));
+        amqp_close_for_node(
+            a, ENDING_SILENT,
+            AMQP_ERROR_OF("connection:forced",
+                          "This node is shutting down. Reconnect to any node."));
         break;
     case CLOSE_REASON_TOO_SLOW:
         amqp_close(

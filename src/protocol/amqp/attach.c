@@ -13,7 +13,9 @@
 
 #define SEND_UNSETTLED 0
 #define SEND_SETTLED   1
+#define SEND_MIXED     2
 #define RECEIVE_FIRST  0
+#define RECEIVE_SECOND 1
 
 #define ENCODED_MOVE "\xa3\x04move" /* The symbol "move". */
 
@@ -26,7 +28,7 @@ read_attach(const struct amqp_value *performative, struct amqp_attach *ret)
     ret->name = amqp_next(&f);
     ret->handle = amqp_need_uint(&f);
     ret->is_producer = !amqp_next_bool(&f);
-    ret->send_mode = amqp_next_uint(&f, SEND_UNSETTLED);
+    ret->send_mode = amqp_next_uint(&f, SEND_MIXED);
     ret->receive_mode = amqp_next_uint(&f, RECEIVE_FIRST);
     struct amqp_value source = amqp_next_of(&f, AMQP_LIST);
     struct amqp_value target = amqp_next_of(&f, AMQP_LIST);
@@ -59,7 +61,21 @@ reply_terminus(const struct amqp_link *link, const struct amqp_attach *attach)
     };
     t.distribution_mode = (struct amqp_value){.type = AMQP_SYMBOL,
                                               .encoded = slice_from_text(ENCODED_MOVE)};
+    if (link->options & LINK_STANDARD_OUTCOMES) {
+        t.default_outcome = amqp_default_outcome(&attach->ours);
+        t.outcomes = attach->ours.outcomes;
+    }
     return t;
+}
+
+/* The mode "mixed" lets the sender choose for each delivery. The server, as a sender, then
+ * always chooses not to settle. */
+static uint8_t
+reply_send_mode(const struct amqp_link *link, const struct amqp_attach *attach)
+{
+    if (attach->send_mode == SEND_MIXED && (link->options & LINK_ALL_SETTLE_MODES))
+        return SEND_MIXED;
+    return link->is_presettled ? SEND_SETTLED : SEND_UNSETTLED;
 }
 
 static void
@@ -73,8 +89,8 @@ send_attach_reply(struct amqp *a,
     amqp_put_value(f.out, &attach->name);
     amqp_put_uint(f.out, attach->handle);
     amqp_put_bool(f.out, link->is_producer); /* The role, where true means receiver. */
-    amqp_put_ubyte(f.out, link->is_presettled ? SEND_SETTLED : SEND_UNSETTLED);
-    amqp_put_ubyte(f.out, RECEIVE_FIRST);
+    amqp_put_ubyte(f.out, reply_send_mode(link, attach));
+    amqp_put_ubyte(f.out, link->settles_second ? RECEIVE_SECOND : RECEIVE_FIRST);
     if (link->is_producer)
         amqp_put_value(f.out, &attach->theirs);
     if (error.condition == NULL)
@@ -130,12 +146,12 @@ amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct reply *
 
 /* Returns an error if the client requests a feature that the link does not have. */
 static struct amqp_error
-check_features(const struct amqp_attach *attach)
+check_features(const struct amqp_link *link, const struct amqp_attach *attach)
 {
     const struct amqp_terminus *t = &attach->ours;
     if (t->descriptor == AMQP_COORDINATOR)
         return AMQP_ERROR_OF("not-implemented", "Transactions are not supported.");
-    if (attach->receive_mode != RECEIVE_FIRST)
+    if (attach->receive_mode != RECEIVE_FIRST && !link->settles_second)
         return AMQP_ERROR_OF("not-implemented", "The rcv-settle-mode must be first.");
     if (t->is_dynamic)
         return AMQP_ERROR_OF("not-implemented", "Dynamic nodes are not supported.");
@@ -161,7 +177,13 @@ resolve(const struct amqp_attach *attach,
         attach->ours.address, attach->ours.capabilities & AMQP_CAP_TOPIC, ret_address);
     link->options = ret_address->options;
     link->is_topic = ret_address->is_topic;
-    struct amqp_error error = check_features(attach);
+    link->settles_second = attach->receive_mode == RECEIVE_SECOND &&
+                           (link->options & LINK_ALL_SETTLE_MODES);
+    struct amqp_value default_outcome = amqp_default_outcome(&attach->ours);
+    link->default_outcome = link->options & LINK_STANDARD_OUTCOMES
+                                ? amqp_outcome_of(link, &default_outcome)
+                                : OUTCOME_ACK;
+    struct amqp_error error = check_features(link, attach);
     return error.condition != NULL ? error : address_error;
 }
 
@@ -191,9 +213,32 @@ is_permitted(const struct amqp *a, struct amqp_link *link, struct slice name)
                         &link->verdict);
 }
 
+/* Returns true if the link may create the queue `name` although a topic has that name too. SQS
+ * and SMQ clients that use the name then reach the queue instead of the topic. The client must
+ * therefore explicitly ask for a queue, and its access key must allow it to manage the topic. */
+static bool
+may_share_topic_name(const struct amqp *a,
+                     const struct amqp_link *link,
+                     const struct amqp_attach *attach,
+                     struct slice name)
+{
+    char topic[STORED_NAME_BYTES + 1];
+    struct access_verdict verdict;
+    if (!(link->options & LINK_JMS_TOPICS) ||
+        !(attach->ours.capabilities & AMQP_CAP_QUEUE))
+        return false;
+    if (a->identity.id_size == 0)
+        return true;
+    const struct access_key *key =
+        access_key_of(a->context->keys, a->identity.credential);
+    return key != NULL &&
+           access_check(key, name_of_topic(name, topic), ACCESS_MANAGE, &verdict);
+}
+
 static void
 send_broker_login(struct amqp *a,
                   struct amqp_link *link,
+                  const struct amqp_attach *attach,
                   struct slice name,
                   struct slice performative)
 {
@@ -214,6 +259,7 @@ send_broker_login(struct amqp *a,
     fields->generation = a->identity.credential.generation;
     fields->verdict = link->verdict;
     fields->may_create = a->context->options.may_create;
+    fields->may_share_topic_name = may_share_topic_name(a, link, attach, name);
     fields->is_presettled = link->is_presettled;
     fields->options = link->options;
     /* A presettled message needs no acknowledgement, so it counts against its queue's
@@ -267,7 +313,7 @@ amqp_on_attach(struct amqp *a,
     if (error.condition == NULL && !is_permitted(a, link, name))
         error = amqp_link_denial(link);
     if (error.condition == NULL)
-        send_broker_login(a, link, name, performative->encoded);
+        send_broker_login(a, link, &attach, name, performative->encoded);
     else
         send_attach_reply(a, link, &attach, error);
 }

@@ -184,7 +184,7 @@ send_transfer(struct amqp *a,
     amqp_put_bool(f.out, has_more);
     amqp_frame_end(&f, 6);
     if (header != NULL)
-        amqp_put_header(f.out, header, sending->delivery->deliveries);
+        amqp_put_header(f.out, header, sending->delivery);
     bytes_put(f.out, sending->rest.data, size);
     amqp_frame_extend(&f);
     sending->rest = slice_of(sending->rest.data + size, sending->rest.size - size);

@@ -10,6 +10,8 @@
  * Every frame that this file builds fits in AMQP_MIN_FRAME_BYTES. */
 #include "protocol/amqp/internal.h"
 
+#include "base/version.h"
+
 struct amqp_frame
 amqp_frame_begin(struct amqp *a,
                  const struct amqp_session *session,
@@ -64,7 +66,14 @@ amqp_send_open(struct amqp *a)
     amqp_put_uint(f.out, a->context->options.idle_ms);
     amqp_put_nulls(f.out, 2); /* locales */
     amqp_put_capabilities(f.out, AMQP_OFFERED_CAPABILITIES);
-    amqp_frame_end(&f, 8);
+    amqp_put_nulls(f.out, 1); /* desired-capabilities */
+    size_t properties = amqp_begin_map(f.out);
+    amqp_put_symbol(f.out, "product");
+    amqp_put_string(f.out, slice_from_text("Holdfast"));
+    amqp_put_symbol(f.out, "version");
+    amqp_put_string(f.out, slice_from_text(version_text()));
+    amqp_end(f.out, properties, 4);
+    amqp_frame_end(&f, 10);
 }
 
 void
@@ -98,6 +107,16 @@ amqp_send_detach(struct amqp *a, const struct amqp_link *link, bool is_closed)
     amqp_frame_end(&f, 3);
 }
 
+void
+amqp_send_end(struct amqp *a, struct amqp_session *session, struct amqp_error error)
+{
+    amqp_send_settled(a, session);
+    struct amqp_frame f = amqp_frame_begin(a, session, AMQP_END);
+    if (error.condition != NULL)
+        put_error(f.out, error);
+    amqp_frame_end(&f, error.condition != NULL);
+}
+
 /* --- Dispositions --- */
 
 static void
@@ -111,7 +130,7 @@ send_disposition(struct amqp *a,
     amqp_put_bool(f.out, range->is_producers);
     amqp_put_uint(f.out, range->first);
     amqp_put_uint(f.out, range->first + range->count - 1);
-    amqp_put_bool(f.out, true); /* settled */
+    amqp_put_bool(f.out, !range->is_unsettled);
     if (range->outcome != 0) {
         size_t state = amqp_begin_list(f.out, range->outcome);
         if (error.condition != NULL)
@@ -131,13 +150,13 @@ amqp_send_settled(struct amqp *a, struct amqp_session *session)
 
 void
 amqp_send_rejected(struct amqp *a,
-                   struct amqp_session *session,
+                   const struct amqp_link *link,
                    uint32_t id,
                    struct amqp_error error)
 {
-    amqp_send_settled(a, session);
-    send_disposition(a, session, &(struct amqp_range){id, 1, AMQP_REJECTED, true},
-                     error);
+    const struct amqp_range range = {id, 1, AMQP_REJECTED, true, link->settles_second};
+    amqp_send_settled(a, link->session);
+    send_disposition(a, link->session, &range, error);
 }
 
 void
@@ -154,13 +173,15 @@ void
 amqp_settle(struct amqp *a, const struct amqp_link *link, uint32_t id, uint8_t outcome)
 {
     struct amqp_range *range = &link->session->settled;
+    bool is_unsettled = link->is_producer && link->settles_second;
     if (range->count > 0 && id == (uint64_t)range->first + range->count &&
-        outcome == range->outcome && link->is_producer == range->is_producers) {
+        outcome == range->outcome && link->is_producer == range->is_producers &&
+        is_unsettled == range->is_unsettled) {
         range->count++;
         return;
     }
     amqp_send_settled(a, link->session);
-    *range = (struct amqp_range){id, 1, outcome, link->is_producer};
+    *range = (struct amqp_range){id, 1, outcome, link->is_producer, is_unsettled};
     amqp_mark_due(a, link->session);
 }
 
@@ -183,6 +204,20 @@ amqp_close(struct amqp *a, enum ending ending, struct amqp_error error)
     struct amqp_frame f = amqp_frame_begin(a, NULL, AMQP_CLOSE);
     put_error(f.out, error);
     amqp_frame_end(&f, 1);
+}
+
+void
+amqp_close_for_node(struct amqp *a, enum ending ending, struct amqp_error error)
+{
+    if (a->stream->ending != ENDING_NONE)
+        return;
+    for (struct tree_node *n = tree_first(&a->links); n != NULL; n = tree_next(n)) {
+        struct login *login =
+            CONTAINER_OF(n, struct amqp_link, in_connection.node)->login;
+        if (login != NULL)
+            login->account.is_node_loss = true;
+    }
+    amqp_close(a, ending, error);
 }
 
 bool

@@ -104,6 +104,7 @@ struct amqp_link {
     bool is_topic;    /* True if the address names a topic. */
     bool is_producer;
     bool is_presettled;
+    bool settles_second; /* True if the rcv-settle-mode is "second". */
     /* True if the client requested a flow frame while the link was attaching. */
     bool owes_echo;
     /* The number of requests that await the broker's reply. */
@@ -123,6 +124,8 @@ struct amqp_link {
     struct bytes parts;
 
     /* Consumers only. */
+    enum outcome
+        default_outcome; /* For a delivery that is settled without an outcome. */
     struct list waiting; /* Deliveries from the broker whose transfer has not begun. */
     struct list unsettled;
     /* In the session's list of consumers that can send, if a delivery is waiting and
@@ -155,6 +158,7 @@ struct amqp_range {
     uint32_t count;
     uint8_t outcome; /* The outcome's descriptor, or 0 for no outcome. */
     bool is_producers;
+    bool is_unsettled; /* If set, the disposition leaves it to the client to settle. */
 };
 
 struct amqp_session {
@@ -166,6 +170,9 @@ struct amqp_session {
     struct amqp_sending sending;
     struct amqp_range settled;
     uint64_t next_delivery;
+    /* True if the server has ended the session with an error. The session has no links,
+     * and its frames are discarded until the client's end frame arrives. */
+    bool is_discarding;
     /* These three fields count transfer frames. */
     uint32_t next_incoming;
     uint32_t next_outgoing;
@@ -202,8 +209,8 @@ struct amqp {
     struct tree links;
     struct list due; /* Sessions that may have frames to send. */
     bool is_due; /* True if tick() must run at the end of this event loop iteration. */
-    /* True if a detach, end or close frame is waiting for the broker's pending
-     * replies. */
+    /* True if a frame that ends links, such as a detach, end or close, is waiting for the
+     * broker's pending replies. */
     bool is_detach_waiting;
     /* The number of consecutive parse calls that ended with is_detach_waiting set. */
     uint32_t detach_wait_count;
@@ -248,6 +255,10 @@ void amqp_on_performative(struct amqp *a,
                           uint16_t channel,
                           const struct amqp_value *performative,
                           struct slice payload);
+
+/* Returns true if a frame that ends links must be parsed again later, because the broker
+ * has not yet replied to all of the connection's requests. */
+bool amqp_must_await_replies(struct amqp *a) MUST_USE;
 
 /* Frees the session and all its links. */
 void amqp_session_free(struct amqp *a, struct amqp_session *session);
@@ -311,6 +322,19 @@ amqp_is_output_full(const struct amqp *a)
 }
 
 /* --- outcome.c --- */
+
+/* Returns the outcome that applies to a delivery that a consumer with standard outcomes
+ * settles without one. It is the default-outcome of `source`, or else a failed delivery. */
+struct amqp_value amqp_default_outcome(const struct amqp_terminus *source);
+
+/* Returns the effect that a consumer's delivery state has on its message. */
+enum outcome amqp_outcome_of(const struct amqp_link *link,
+                             const struct amqp_value *state);
+
+/* Returns the error in a rejected outcome as a failure reason, which the caller owns.
+ * Returns NULL if there is no error or no memory. */
+struct blob *amqp_reason_of(const struct amqp_link *link,
+                            const struct amqp_value *rejected);
 
 /* Handles a disposition by sending the outcome of each unsettled delivery in its range
  * to the broker. Sets a->settling_end if the frame must be parsed again to finish the
@@ -418,7 +442,7 @@ void amqp_send_detach(struct amqp *a, const struct amqp_link *link, bool is_clos
 /* Sends the session's pending disposition, and then rejects the producer's delivery
  * with the given id. */
 void amqp_send_rejected(struct amqp *a,
-                        struct amqp_session *session,
+                        const struct amqp_link *link,
                         uint32_t id,
                         struct amqp_error error);
 /* Settles a delivery with an outcome descriptor, or with no outcome if outcome is 0.
@@ -434,6 +458,12 @@ void amqp_mark_due(struct amqp *a, struct amqp_session *session);
 /* Ends the connection, and sends a close frame if the AMQP headers have been exchanged.
  * Does nothing if the connection is already ending. */
 void amqp_close(struct amqp *a, enum ending ending, struct amqp_error error);
+/* Like amqp_close(), for a node that cannot continue to serve its clients. The unsettled
+ * deliveries of the connection then do not count towards max-deliveries. */
+void amqp_close_for_node(struct amqp *a, enum ending ending, struct amqp_error error);
+/* Sends the session's pending disposition, and then an end frame with the error, if any. */
+void
+amqp_send_end(struct amqp *a, struct amqp_session *session, struct amqp_error error);
 /* Returns true if all fields that were read with the cursor `f` were valid. Otherwise
  * closes the connection and returns false. */
 bool amqp_check_fields(struct amqp *a, const struct amqp_fields *f) MUST_USE;

@@ -34,12 +34,13 @@ amqp_check_access(struct amqp *a)
     if (access_key_of(a->context->keys, a->identity.credential) != NULL)
         return;
     a->stream->is_revoked = true;
-    amqp_close(
-        a, ENDING_REFUSED,
-        a->context->keys->is_suspended
-            ? SUSPENDED_ERROR
-            : AMQP_ERROR_OF("unauthorized-access",
-                            "The access key was deleted, or its secret has changed."));
+    if (a->context->keys->is_suspended)
+        amqp_close_for_node(a, ENDING_REFUSED, SUSPENDED_ERROR);
+    else
+        amqp_close(
+            a, ENDING_REFUSED,
+            AMQP_ERROR_OF("unauthorized-access",
+                          "The access key was deleted, or its secret has changed."));
 }
 
 /* --- SASL --- */

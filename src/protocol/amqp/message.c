@@ -7,6 +7,7 @@
 #include "protocol/amqp/encode.h"
 #include "protocol/content/content.h"
 #include "protocol/content/system_attributes.h"
+#include "rpc/link_options.h"
 
 #include <openssl/sha.h>
 #include <string.h>
@@ -17,6 +18,7 @@
  * first. */
 #define PRIORITY_SUM     12
 #define SUBJECT_FIELD    3 /* Field indexes in the properties section. */
+#define EXPIRY_FIELD     8
 #define GROUP_ID_FIELD   10
 
 /* Parses a header section. Returns false if a field is invalid. */
@@ -133,11 +135,51 @@ read_labels(const struct amqp_sections *sections, struct labels *labels)
     }
 }
 
+/* Removes each label that a topic would reject. The message still has the AMQP field or
+ * property from which the label came. */
+static void
+drop_invalid_labels(struct labels *labels)
+{
+    if (!label_is_valid(labels->kind, LIMIT_KIND_BYTES))
+        labels->kind = slice_of(NULL, 0);
+    if (!label_is_valid(labels->subject, LIMIT_PATH_BYTES))
+        labels->subject = slice_of(NULL, 0);
+}
+
+/* Shortens the time to live in `fields` so that it ends at the absolute-expiry-time, if the
+ * message has one. An expiry time that is too distant for fields->ttl_ms is ignored. */
+static void
+apply_expiry_time(const struct amqp_options *options,
+                  const struct amqp_value *properties,
+                  struct message_fields *fields)
+{
+    struct amqp_fields f = amqp_fields_of(properties);
+    if (f.left <= EXPIRY_FIELD)
+        return;
+    amqp_skip(&f, EXPIRY_FIELD);
+    struct amqp_value expiry = amqp_next(&f);
+    /* Qpid Proton sends 0 for a message without an expiry time. */
+    if (expiry.type != AMQP_SIGNED || (int64_t)expiry.number <= 0)
+        return;
+    uint64_t now_ms = options->wall_ms_cb(options->context);
+    if (expiry.number <= now_ms) {
+        /* A time to live of 0 means "never", so the message gets the shortest one, and a
+         * delay that keeps it from consumers until it has expired. */
+        fields->ttl_ms = 1;
+        fields->delay_secs = 0;
+        fields->delay_rest_ms = 1;
+    } else if (expiry.number - now_ms <=
+               (fields->ttl_ms > 0 ? fields->ttl_ms : UINT32_MAX)) {
+        fields->ttl_ms = (uint32_t)(expiry.number - now_ms);
+    }
+}
+
 struct amqp_error
 amqp_message_publish(const struct amqp_options *options,
                      struct slice message,
                      const struct amqp_sections *sections,
                      bool is_for_topic,
+                     uint16_t link_options,
                      struct publish_fields *ret_publish)
 {
     uint8_t key_buffer[LIMIT_KEY_BYTES];
@@ -158,6 +200,11 @@ amqp_message_publish(const struct amqp_options *options,
         read_labels(sections, &parts.labels);
     struct amqp_error error =
         read_annotations(options, &sections->annotations, fields, &parts.dedup);
+    if (link_options & LINK_STANDARD_MESSAGES) {
+        apply_expiry_time(options, &sections->properties, fields);
+        if (is_for_topic)
+            drop_invalid_labels(&parts.labels);
+    }
     if (error.condition == NULL && !publish_set_parts(ret_publish, &parts))
         return amqp_error_of(FAILURE_NO_MEMORY);
     return error;
@@ -168,7 +215,7 @@ amqp_message_publish(const struct amqp_options *options,
 void
 amqp_put_header(struct bytes *out,
                 const struct amqp_header *header,
-                uint32_t deliveries)
+                const struct delivery *d)
 {
     size_t list = amqp_begin_list(out, AMQP_HEADER);
     amqp_put_bool(out, header->is_durable);
@@ -177,8 +224,8 @@ amqp_put_header(struct bytes *out,
         amqp_put_nulls(out, 1);
     else
         amqp_put_uint(out, header->ttl_ms);
-    amqp_put_bool(out, deliveries == 1); /* first-acquirer */
-    amqp_put_uint(out, deliveries - 1);
+    amqp_put_bool(out, d->deliveries == 1 && !d->was_acquired); /* first-acquirer */
+    amqp_put_uint(out, d->deliveries - 1);
     amqp_end(out, list, 5);
 }
 
@@ -346,7 +393,7 @@ put_converted(struct bytes *out, const struct delivery *d)
     struct content content;
     content_init(&content, &d->id, d->body, f, ATTRIBUTES_NONE);
     content_add_labels(&content, &labels);
-    amqp_put_header(out, &header, d->deliveries);
+    amqp_put_header(out, &header, d);
     if (f->envelope_size > 0)
         put_annotations(out, d, &(struct amqp_value){0});
     put_properties(out, d, labels.kind, content.key);

@@ -13,13 +13,15 @@
 
 #define AMQP_HEADER_BYTES 32 /* The maximum size that amqp_put_header() writes. */
 
-/* Builds the publish fields for a message that was parsed into sections. On success,
+/* Builds the publish fields for a message that was parsed into sections. link_options is the
+ * mask of enum link_option for the message's address. On success,
  * the caller owns ret_publish->body. Returns an error and allocates no body if the
  * header or an annotation is invalid, or if out of memory. */
 struct amqp_error amqp_message_publish(const struct amqp_options *options,
                                        struct slice message,
                                        const struct amqp_sections *sections,
                                        bool is_for_topic,
+                                       uint16_t link_options,
                                        struct publish_fields *ret_publish);
 
 struct amqp_header {
@@ -43,10 +45,9 @@ bool amqp_message_convert(struct delivery *d) MUST_USE;
  * no header. Returns the remaining sections, which are borrowed from d. */
 struct slice amqp_message_split(const struct delivery *d,
                                 struct amqp_header *ret_header);
-/* Appends a header section. deliveries is the delivery count including this
- * delivery. */
+/* Appends a header section, with the delivery count and first-acquirer flag of d. */
 void amqp_put_header(struct bytes *out,
                      const struct amqp_header *header,
-                     uint32_t deliveries);
+                     const struct delivery *d);
 
 #endif

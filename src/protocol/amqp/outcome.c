@@ -15,28 +15,67 @@ struct awaited {
     uint8_t outcome;
 };
 
-/* Returns the description of the error in a rejected outcome, or its condition if there
- * is no description. */
-static struct blob *
-reason_of(const struct amqp_value *rejected)
+/* The outcome "modified" with delivery-failed set. */
+#define ENCODED_FAILED "\x00\x53\x27\xc0\x02\x01\x41"
+
+static bool
+is_outcome(const struct amqp_value *state)
+{
+    return state->descriptor >= AMQP_ACCEPTED && state->descriptor <= AMQP_MODIFIED;
+}
+
+struct amqp_value
+amqp_default_outcome(const struct amqp_terminus *source)
+{
+    struct slice encoded = slice_of(ENCODED_FAILED, sizeof ENCODED_FAILED - 1);
+    struct amqp_value failed;
+    if (is_outcome(&source->default_outcome) &&
+        source->default_outcome.type == AMQP_LIST)
+        return source->default_outcome;
+    (void)!amqp_read(&encoded, &failed); /* The constant is a valid value. */
+    return failed;
+}
+
+struct blob *
+amqp_reason_of(const struct amqp_link *link, const struct amqp_value *rejected)
 {
     struct amqp_fields f = amqp_fields_of(rejected);
     struct amqp_value error = amqp_next_of(&f, AMQP_LIST);
     f = amqp_fields_of(&error);
     struct slice condition = amqp_next_of(&f, AMQP_SYMBOL).data;
     struct slice description = amqp_next_of(&f, AMQP_STRING).data;
-    return reason_new(description.size > 0 ? description : condition);
+    if (condition.size == 0 || description.size == 0 ||
+        !(link->options & LINK_STANDARD_OUTCOMES))
+        return reason_new(description.size > 0 ? description : condition);
+    struct bytes text = {0};
+    bytes_put_slice(&text, condition);
+    bytes_put_text(&text, ": ");
+    bytes_put_slice(&text, description);
+    struct blob *reason = reason_new(slice_of(text.data, text.size));
+    bytes_fini(&text);
+    return reason;
 }
 
-/* Maps a delivery state to an outcome. An unknown state requeues the message, so that
- * the message is not lost. */
-static enum outcome
-outcome_of(const struct amqp_value *state)
+/* An unknown state requeues the message, so that the message is not lost. */
+enum outcome
+amqp_outcome_of(const struct amqp_link *link, const struct amqp_value *state)
 {
-    if (state->descriptor == AMQP_ACCEPTED ||
-        (state->descriptor == AMQP_UNDESCRIBED && state->type == AMQP_NULL))
+    bool is_null = state->descriptor == AMQP_UNDESCRIBED && state->type == AMQP_NULL;
+    if (is_null)
+        return link->default_outcome;
+    if (state->descriptor == AMQP_ACCEPTED)
         return OUTCOME_ACK;
-    return state->descriptor == AMQP_REJECTED ? OUTCOME_REJECT : OUTCOME_RELEASE;
+    if (state->descriptor == AMQP_REJECTED)
+        return OUTCOME_REJECT;
+    if (!(link->options & LINK_STANDARD_OUTCOMES))
+        return OUTCOME_RELEASE;
+    if (state->descriptor == AMQP_RECEIVED)
+        return link->default_outcome;
+    if (state->descriptor == AMQP_RELEASED)
+        return OUTCOME_UNSEEN;
+    struct amqp_fields f = amqp_fields_of(state);
+    bool is_failed = state->descriptor != AMQP_MODIFIED || amqp_next_bool(&f);
+    return is_failed ? OUTCOME_FAILED : OUTCOME_UNSEEN;
 }
 
 /* Settles the unsettled deliveries from range[0] to range[1], which are keys of
@@ -49,10 +88,10 @@ settle_range(struct amqp *a,
              const struct amqp_value *state,
              bool is_settled)
 {
-    enum outcome outcome = outcome_of(state);
-    struct blob *reason = outcome == OUTCOME_REJECT ? reason_of(state) : NULL;
-    bool is_known =
-        state->descriptor >= AMQP_ACCEPTED && state->descriptor <= AMQP_MODIFIED;
+    /* The reason is built once and shared by the whole range. It is therefore in the form
+     * of the link that has the range's first delivery. */
+    bool needs_reason = state->descriptor == AMQP_REJECTED;
+    struct blob *reason = NULL;
     uint64_t end = a->settling_end != 0 ? a->settling_end : session->next_delivery;
     struct amqp_entry *entry;
     a->settling_end = 0;
@@ -64,8 +103,12 @@ settle_range(struct amqp *a,
         }
         struct amqp_unsettled *u =
             CONTAINER_OF(entry, struct amqp_unsettled, in_session);
-        struct awaited awaited = {(uint32_t)entry->number,
-                                  is_known ? state->descriptor : AMQP_RELEASED};
+        struct awaited awaited = {(uint32_t)entry->number, is_outcome(state)
+                                                               ? state->descriptor
+                                                               : AMQP_RELEASED};
+        if (needs_reason)
+            reason = amqp_reason_of(u->link, state);
+        needs_reason = false;
         struct slice context = slice_of(&awaited, is_settled ? 0 : sizeof awaited);
         struct request *r = amqp_link_request(a, u->link, RPC_SETTLE, context, 0);
         if (r == NULL)
@@ -73,7 +116,7 @@ settle_range(struct amqp *a,
         r->settle = (struct settle_fields){
             .id = u->message,
             .has_id = true,
-            .outcome = outcome,
+            .outcome = amqp_outcome_of(u->link, state),
             .reason = reason == NULL ? NULL : blob_get(reason),
             .delivery_seq = u->delivery_seq,
         };

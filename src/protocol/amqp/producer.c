@@ -26,7 +26,7 @@ reject(struct amqp *a,
        struct amqp_error error)
 {
     if (!transfer->is_settled)
-        amqp_send_rejected(a, link->session, transfer->id, error);
+        amqp_send_rejected(a, link, transfer->id, error);
 }
 
 /* Rejects the current delivery and fails the link. */
@@ -57,15 +57,17 @@ publish(struct amqp *a, struct amqp_link *link, struct slice message)
                              "The transfer payload is not a valid AMQP message."));
         return;
     }
-    if (sections.body.descriptor == AMQP_SEQUENCE) {
+    if (sections.body.descriptor == AMQP_SEQUENCE &&
+        !(link->options & LINK_STANDARD_MESSAGES)) {
         reject_and_detach(a, link,
                           AMQP_ERROR_OF("not-implemented",
                                         "The body must be Data or an AmqpValue. "
                                         "AmqpSequence is not supported."));
         return;
     }
-    struct amqp_error error = amqp_message_publish(&a->context->options, message,
-                                                   &sections, link->is_topic, &fields);
+    struct amqp_error error =
+        amqp_message_publish(&a->context->options, message, &sections, link->is_topic,
+                             link->options, &fields);
     if (error.condition != NULL) {
         reject(a, link, transfer, error);
         return;

@@ -2,8 +2,8 @@
  * 2.5 and 2.7).
  *
  * An error in a message rejects that message, and an error on a link detaches that
- * link. A session error means that the client has lost track of its own state, so it
- * closes the connection. */
+ * link. A frame with an unknown link handle ends its session. Any other violation of the
+ * protocol closes the connection. */
 #include "protocol/amqp/internal.h"
 
 #include "base/mem.h"
@@ -113,12 +113,18 @@ on_begin(struct amqp *a, uint16_t channel, struct amqp_fields *f)
     amqp_frame_end(&frame, 5);
 }
 
-void
-amqp_session_free(struct amqp *a, struct amqp_session *session)
+static void
+free_links(struct amqp *a, struct amqp_session *session)
 {
     struct tree_node *node;
     while ((node = tree_first(&session->links)) != NULL)
         amqp_link_free(a, CONTAINER_OF(node, struct amqp_link, in_session.node));
+}
+
+void
+amqp_session_free(struct amqp *a, struct amqp_session *session)
+{
+    free_links(a, session);
     if (list_is_linked(&session->in_due))
         list_remove(&session->in_due);
     tree_remove(&a->sessions, &session->in_connection.node);
@@ -126,39 +132,49 @@ amqp_session_free(struct amqp *a, struct amqp_session *session)
     mem_free(session);
 }
 
+bool
+amqp_must_await_replies(struct amqp *a)
+{
+    return a->is_detach_waiting = a->stream->is_busy = a->stream->pending_requests > 0;
+}
+
 /* Notes that the client itself ends the link, so that the broker does not treat the link as a
- * lost consumer. */
+ * lost consumer. has_error is true if the client's frame reports an error. A link with standard
+ * outcomes is then treated as lost, because one of its messages may have caused the error. */
 static void
-mark_orderly(struct amqp_link *link)
+mark_orderly(struct amqp_link *link, bool has_error)
 {
     if (link->login != NULL)
-        link->login->account.is_orderly = true;
+        link->login->account.is_orderly =
+            !has_error || !(link->options & LINK_STANDARD_OUTCOMES);
 }
 
 static void
-on_close(struct amqp *a)
+on_close(struct amqp *a, struct amqp_fields *f)
 {
+    bool has_error = amqp_next(f).type != AMQP_NULL;
     for (struct tree_node *n = tree_first(&a->links); n != NULL; n = tree_next(n))
-        mark_orderly(CONTAINER_OF(n, struct amqp_link, in_connection.node));
+        mark_orderly(CONTAINER_OF(n, struct amqp_link, in_connection.node), has_error);
     amqp_close(a, ENDING_CLOSE_HANDSHAKE, AMQP_NO_ERROR);
 }
 
 static void
-on_end(struct amqp *a, struct amqp_session *session)
+on_end(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
 {
-    amqp_send_settled(a, session);
-    struct amqp_frame frame = amqp_frame_begin(a, session, AMQP_END);
-    amqp_frame_end(&frame, 0);
+    bool has_error = amqp_next(f).type != AMQP_NULL;
+    if (!session->is_discarding)
+        amqp_send_end(a, session, AMQP_NO_ERROR);
     for (struct tree_node *n = tree_first(&session->links); n != NULL; n = tree_next(n))
-        mark_orderly(CONTAINER_OF(n, struct amqp_link, in_session.node));
+        mark_orderly(CONTAINER_OF(n, struct amqp_link, in_session.node), has_error);
     amqp_session_free(a, session);
 }
 
-/* Returns the link with the given handle. If there is no such link or a field read so
- * far was invalid, closes the connection and returns NULL. */
+/* Returns the link with the given handle. Returns NULL and closes the connection if a field
+ * read so far was invalid. Returns NULL and ends the session if there is no such link (section
+ * 2.5.4). In that case, the frame may first have to wait and be parsed again. */
 static struct amqp_link *
 need_link(struct amqp *a,
-          const struct amqp_session *session,
+          struct amqp_session *session,
           uint64_t handle,
           const struct amqp_fields *f)
 {
@@ -167,8 +183,13 @@ need_link(struct amqp *a,
         return NULL;
     if (entry != NULL)
         return CONTAINER_OF(entry, struct amqp_link, in_session);
-    close_malformed(
-        a, AMQP_ERROR_OF("session:unattached-handle", "No link has this handle."));
+    if (amqp_must_await_replies(a))
+        return NULL;
+    amqp_send_end(
+        a, session,
+        AMQP_ERROR_OF("session:unattached-handle", "No link has this handle."));
+    free_links(a, session);
+    session->is_discarding = true;
     return NULL;
 }
 
@@ -237,7 +258,7 @@ on_transfer(struct amqp *a,
             struct slice payload)
 {
     struct amqp_link *link = need_link(a, session, amqp_need_uint(f), f);
-    session->next_incoming++;
+    session->next_incoming += link != NULL;
     if (link == NULL || amqp_link_has_failed(link))
         return; /* The transfer was already in transit when the link failed. */
     if (link->is_producer)
@@ -258,7 +279,7 @@ on_detach(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
         return;
     if (!link->is_detached)
         amqp_send_detach(a, link, is_closed);
-    mark_orderly(link);
+    mark_orderly(link, amqp_next(f).type != AMQP_NULL);
     amqp_link_free(a, link);
 }
 
@@ -269,6 +290,8 @@ on_session_frame(struct amqp *a,
                  struct slice payload)
 {
     struct amqp_fields f = amqp_fields_of(performative);
+    if (session->is_discarding && performative->descriptor != AMQP_END)
+        return;
     switch (performative->descriptor) {
     case AMQP_TRANSFER:
         on_transfer(a, session, &f, payload);
@@ -286,7 +309,7 @@ on_session_frame(struct amqp *a,
         on_detach(a, session, &f);
         break;
     case AMQP_END:
-        on_end(a, session);
+        on_end(a, session, &f);
         break;
     default:
         close_malformed(
@@ -313,7 +336,7 @@ amqp_on_performative(struct amqp *a,
     else if (kind == AMQP_OPEN)
         on_open(a, &f);
     else if (kind == AMQP_CLOSE)
-        on_close(a);
+        on_close(a, &f);
     else if (entry != NULL)
         on_session_frame(a, CONTAINER_OF(entry, struct amqp_session, in_connection),
                          performative, payload);

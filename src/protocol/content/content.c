@@ -107,6 +107,18 @@ set_encoded(struct content *c, struct slice sections)
     add(c, slice_from_text("x-body-encoding"), slice_from_text("amqp"), ATTRIBUTE_TEXT);
 }
 
+/* Returns the consecutive AmqpSequence sections of a message, from the section `first` on. */
+static struct slice
+sequence_sections(struct slice message, const struct amqp_value *first)
+{
+    const uint8_t *end = slice_end(first->encoded);
+    struct slice rest = slice_of(end, (size_t)(slice_end(message) - end));
+    struct amqp_value section;
+    while (amqp_read(&rest, &section) && section.descriptor == AMQP_SEQUENCE)
+        end = rest.data;
+    return slice_of(first->encoded.data, (size_t)(end - first->encoded.data));
+}
+
 static void
 read_amqp_body(struct content *c, struct slice message, const struct amqp_value *body)
 {
@@ -114,6 +126,8 @@ read_amqp_body(struct content *c, struct slice message, const struct amqp_value 
     c->type = BODY_TEXT;
     if (body->descriptor == AMQP_DATA)
         join_data(c, message);
+    else if (body->descriptor == AMQP_SEQUENCE)
+        set_encoded(c, sequence_sections(message, body));
     else if (body->type == AMQP_BINARY)
         set_binary(c, body->data);
     else if (is_text && utf8_is_valid(body->data))
