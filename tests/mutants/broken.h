@@ -167,6 +167,7 @@ enum broken {
     BROKEN_QUEUE_PAUSE,
     BROKEN_ACK_TIMEOUT,
     BROKEN_SHARED_LOSS,
+    BROKEN_NODE_LOSS,
 };
 
 /* Activates a mutant for the entire process. BROKEN_NOTHING deactivates it. */

@@ -4,8 +4,10 @@
  *   queue-paused    No record delivers a message of a paused queue.
  *   ack-timeout     No message times out early, and none stays in flight long after its timeout.
  *   shared-loss     The end of a link that has received several messages dead-letters none.
+ *   node-loss       The loss of a node is not a failed delivery for any of its links.
  *   max-deliveries  A message exceeds the delivery limit only after a shared loss. */
 #include "broker/ack_timeout.h"
+#include "broker/gateways.h"
 #include "broker/internal.h"
 #include "broker/isolation.h"
 #include "broker/session.h"
@@ -70,8 +72,8 @@ dispatch_check_delivery(struct sim *s, const struct message *m)
 {
     if (m->queue->is_paused)
         sim_violation(s, "queue-paused: a message of %s is delivered", m->queue->name);
-    if (strcmp(m->queue->name, LINKS_QUEUE) == 0 && m->deliveries >= LINKS_DELIVERIES &&
-        m->delivery.shared_losses == 0)
+    if (strcmp(m->queue->name, LINKS_QUEUE) == 0 &&
+        message_attempts(m) >= LINKS_DELIVERIES && m->delivery.shared_losses == 0)
         sim_violation(
             s, "max-deliveries: a message gets delivery %u without a shared loss",
             m->deliveries + 1);
@@ -128,11 +130,26 @@ __wrap_session_end_link(struct broker *b, struct client *c)
         const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         received += m->sent_seq != 0 && !m->is_unseen;
     }
+    if (mutant_breaks(BROKEN_NODE_LOSS))
+        c->consumer->link_end = LINK_END_CLIENT_LOST;
     __real_session_end_link(b, c);
     if (received > 1 && q->counts.dead > dead)
         sim_violation(checker_world(),
                       "shared-loss: a link with %u messages ends and dead-letters some",
                       received);
+}
+
+WRAPPED(broker_close_origin);
+
+void
+__wrap_broker_close_origin(struct broker *b, uint16_t origin)
+{
+    const struct queue *q = state_queue_by_name(b->state, slice_from_text(LINKS_QUEUE));
+    uint64_t failed = q == NULL ? 0 : q->totals.failed;
+    __real_broker_close_origin(b, origin);
+    if (q != NULL && q->totals.failed > failed)
+        sim_violation(checker_world(),
+                      "node-loss: the loss of a node counts as a failed delivery");
 }
 
 /* --- Mutants --- */

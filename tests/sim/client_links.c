@@ -2,6 +2,7 @@
  * grants credit, drains, settles with every outcome, and disconnects with messages in
  * flight. If the queue has an ack timeout, a consumer also hangs for a while. */
 #include "client.h"
+#include "rpc/link_options.h"
 
 #include <assert.h>
 #include <string.h>
@@ -10,6 +11,13 @@ static struct request *
 request_about(const struct sim_client *c, enum rpc_kind kind, uint64_t number)
 {
     return client_request(c, &(struct op){.number = number}, kind);
+}
+
+/* Half of the clients use a plain address. */
+static bool
+has_standard_outcomes(const struct sim_client *c)
+{
+    return c->id % 2 == 0;
 }
 
 static void
@@ -21,9 +29,10 @@ attach(struct sim *s, struct sim_client *c)
     l->limit = l->held_count = 0;
     l->heard_us = s->now_us;
     r->login->role = l->is_producer ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
-    r->login->link =
-        (struct link_fields){sizeof LINKS_QUEUE - 1, LINKS_QUEUE, .may_create = true,
-                             .is_presettled = l->is_presettled};
+    r->login->link = (struct link_fields){
+        sizeof LINKS_QUEUE - 1, LINKS_QUEUE, .may_create = true,
+        .is_presettled = l->is_presettled,
+        .options = has_standard_outcomes(c) ? LINK_STANDARD_OUTCOMES : 0};
     client_send(s, c, r);
 }
 
@@ -60,9 +69,11 @@ settle(struct sim *s,
 {
     struct linked *m = links_message(s, held.number);
     struct request *r = request_about(c, RPC_SETTLE, held.number);
+    if (outcome == OUTCOME_RELEASE && has_standard_outcomes(c))
+        outcome = OUTCOME_FAILED;
     r->settle = (struct settle_fields){
         .id = m->id, .has_id = true, .outcome = outcome, .delivery_seq = held.seq};
-    if (outcome == OUTCOME_RELEASE)
+    if (outcome == OUTCOME_RELEASE || outcome == OUTCOME_FAILED)
         r->settle.reason = reason_new(slice_of("no stock", sim_range(s, 0, 8)));
     m->may_be_gone =
         m->may_be_gone || outcome == OUTCOME_ACK || outcome == OUTCOME_REJECT;

@@ -88,6 +88,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=gateway_leader_tick,--wrap=broker_pause_origin,--wrap=channel_first_unsent \
 	-Wl,--wrap=api_new_release,--wrap=message_return \
 	-Wl,--wrap=dispatch,--wrap=ack_timeouts_expire,--wrap=isolation_requeue_lost,--wrap=session_end_link \
+	-Wl,--wrap=broker_close_origin \
 	-Wl,--wrap=entry_add \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \

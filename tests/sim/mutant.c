@@ -474,6 +474,9 @@ static const struct mutant mutants[] = {
     {.name = "shared-loss",
      .what = "the loss of a consumer is blamed on all its messages",
      .broken = BROKEN_SHARED_LOSS},
+    {.name = "node-loss",
+     .what = "the loss of a node uses up delivery attempts",
+     .broken = BROKEN_NODE_LOSS},
     /* The mutants of the handling of unresponsive followers. */
     {.name = "no-pause",
      .what = "a stopped follower gets new deliveries",

@@ -87,7 +87,7 @@ client_setup(void)
     rig_init(&rig, false);
     send_header(0);
     send_frames("OPEN('client'); BEGIN(_ 0 100000 100000)");
-    EXPECT("AMQP0; OPEN(*); BEGIN(0 0 *)");
+    EXPECT("AMQP0; OPEN(*{#product# 'Holdfast' #version# '?*'}); BEGIN(0 0 *)");
 }
 
 void

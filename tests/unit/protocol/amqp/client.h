@@ -50,6 +50,7 @@ Suite *suite_connection(void);
 Suite *suite_consumer(void);
 Suite *suite_content(void);
 Suite *suite_producer(void);
+Suite *suite_standard(void);
 Suite *suite_topics(void);
 
 #endif

@@ -10,6 +10,7 @@ main(void)
     srunner_add_suite(runner, suite_connection());
     srunner_add_suite(runner, suite_producer());
     srunner_add_suite(runner, suite_consumer());
+    srunner_add_suite(runner, suite_standard());
     srunner_add_suite(runner, suite_topics());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);

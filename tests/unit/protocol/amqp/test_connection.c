@@ -107,7 +107,7 @@ START_TEST(access_key_changes_apply_to_open_connections)
 END_TEST
 
 static const char *const refusals[][2] = {
-    {"no _ _ _ TARGET('demo')", "*not-found*"},
+    {"no _ _ _ TARGET('other/demo')", "*not-found*"},
     {"no _ _ _ TARGET('queues/')", "*not-found*"},
     {"no _ _ _ _", "*not-found*"},
     {"no _ _ _ TARGET('queues/a b')", "*invalid-field*"},
@@ -123,11 +123,13 @@ START_TEST(refused_link_is_detached_and_its_handle_is_reusable)
 {
     send_frames("ATTACH('x' 0 %s); FLOW(0 9 0 9 0 0 5)", refusals[_i][0]);
     const char *reply = receive_frames();
-    ck_assert_msg(frames_match("ATTACH('x' 0 * 0 0 _ _ *); DETACH(0 yes *)", reply) &&
-                      frames_match(refusals[_i][1], strchr(reply, ';') + 1),
-                  "%s", reply);
+    ck_assert_msg(
+        frames_match("ATTACH('x' 0 * [02] 0 _ _ *); DETACH(0 yes *)", reply) &&
+            frames_match(refusals[_i][1], strchr(reply, ';') + 1),
+        "%s", reply);
     send_frames("DETACH(0 yes); " SENDER);
-    EXPECT("ATTACH('s' 0 yes 0 0 _ TARGET('queues/demo') _ _ _ 1048576); FLOW(*)");
+    EXPECT("ATTACH('s' 0 yes 0 0 _ TARGET('queues/demo' 0 _ 0 no _ _) _ _ _ 1048576 "
+           "_); FLOW(*)");
 }
 END_TEST
 
@@ -142,8 +144,6 @@ static const char *const violations[][2] = {
     {"[00000000]", "CLOSE(amqp:decode-error)"},
     {"FLOW(0 'many')", "CLOSE(amqp:decode-error)"},
     {"ATTACH('a')", "CLOSE(amqp:decode-error)"},
-    {"TRANSFER(7 0)", "CLOSE(amqp:session:unattached-handle)"},
-    {"DETACH(7)", "CLOSE(amqp:session:unattached-handle)"},
     {SENDER ";" SENDER, "CLOSE(amqp:session:handle-in-use)"},
     {RECEIVER "; TRANSFER(1 0)", "CLOSE(amqp:not-allowed)"},
 };

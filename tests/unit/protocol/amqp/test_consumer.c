@@ -35,7 +35,8 @@ setup(void)
 {
     client_setup();
     send_frames("ATTACH('r' 0 yes 2 _ SOURCE('queues/demo'))");
-    EXPECT("ATTACH('r' 0 no 0 0 SOURCE('queues/demo' _ _ _ _ _ #move#) _ _ _ 0)");
+    EXPECT("ATTACH('r' 0 no 0 0 SOURCE('queues/demo' 0 _ 0 no _ #move# _ _ _ _) _ _ _ "
+           "0 _ _)");
 }
 
 START_TEST(all_sections_arrive_as_they_were_sent)
