@@ -19,6 +19,7 @@ compile(struct builder *b, enum filter_language language, struct slice text)
         return sns_policy_compile(b, SOURCE_ATTRIBUTES, text);
     case FILTER_SNS_BODY:
         return sns_policy_compile(b, SOURCE_BODY, text);
+    case FILTER_JMS_SELECTOR:
     case FILTER_LANGUAGE_COUNT:
         break;
     }

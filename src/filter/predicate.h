@@ -13,8 +13,10 @@
 #include "filter/view.h"
 
 /* The maximum size of a filter's text, which is the limit of SNS for a policy. */
-#define FILTER_TEXT_BYTES  (256u << 10)
-#define FILTER_ERROR_BYTES 256
+#define FILTER_TEXT_BYTES     (256u << 10)
+#define FILTER_ERROR_BYTES    256
+/* The maximum size of a JMS selector. */
+#define FILTER_SELECTOR_BYTES (16u << 10)
 
 /* These numbers are stored in the log and in snapshots. */
 enum filter_language {
@@ -24,6 +26,7 @@ enum filter_language {
     FILTER_LABELS = 1,
     FILTER_SNS_ATTRIBUTES = 2, /* An SNS filter policy on the message attributes. */
     FILTER_SNS_BODY = 3,       /* An SNS filter policy on a JSON message body. */
+    FILTER_JMS_SELECTOR = 4,   /* A JMS message selector. */
     FILTER_LANGUAGE_COUNT,
 };
 

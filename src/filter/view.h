@@ -7,6 +7,7 @@
 #define HF_FILTER_VIEW_H
 
 #include "base/bytes.h"
+#include "base/uuid.h"
 #include "encoding/kinds.h"
 
 /* The work limit of a view, in steps. A step is about one comparison of short values,
@@ -22,6 +23,13 @@ struct message_source {
     struct slice attributes;
     enum body_type body_type;
     enum attributes_kind attributes_kind;
+    /* Only JMS selectors read the remaining fields. */
+    struct slice key;
+    const struct uuid *id; /* NULL if the message has no id yet. */
+    uint64_t received_ms;
+    uint32_t deliveries; /* The number of earlier deliveries. */
+    uint8_t priority;    /* The queue priority, in which 1 is the most urgent. */
+    uint8_t durability;
 };
 
 struct filter_view {

@@ -6,7 +6,8 @@
 #include "queue/envelope.h"
 
 /* Returns the parts of a message, which are borrowed from the arguments. data holds the
- * message's body, key and attributes, in this order and with the sizes in f. */
+ * message's body, key and attributes, in this order and with the sizes in f. A
+ * caller that may match JMS selectors must also set `id` and `deliveries` in the result. */
 static inline struct message_source
 message_source_of(const uint8_t *data,
                   const struct message_fields *f,
@@ -19,6 +20,10 @@ message_source_of(const uint8_t *data,
         .attributes = slice_of(data + f->body_size + f->key_size, f->attributes_size),
         .body_type = f->type,
         .attributes_kind = f->attributes_kind,
+        .key = slice_of(data + f->body_size, f->key_size),
+        .received_ms = f->received_ms,
+        .priority = f->priority,
+        .durability = f->durability,
     };
 }
 

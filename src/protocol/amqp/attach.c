@@ -58,7 +58,9 @@ reply_terminus(const struct amqp_link *link, const struct amqp_attach *attach)
         .address = attach->ours.address,
         .capabilities = attach->ours.capabilities &
                         (link->is_topic ? AMQP_CAP_TOPIC : AMQP_CAP_QUEUE),
+        .filters = attach->ours.filters,
     };
+    t.filters.is_no_local = false;
     t.distribution_mode = (struct amqp_value){.type = AMQP_SYMBOL,
                                               .encoded = slice_from_text(ENCODED_MOVE)};
     if (link->options & LINK_STANDARD_OUTCOMES) {
@@ -158,9 +160,6 @@ check_features(const struct amqp_link *link, const struct amqp_attach *attach)
     if (t->distribution_mode.type != AMQP_NULL &&
         !amqp_is_text(&t->distribution_mode, "move"))
         return AMQP_ERROR_OF("invalid-field", "The distribution-mode must be move.");
-    if (t->filters.number > 0)
-        return AMQP_ERROR_OF("not-implemented",
-                             "Filters and selectors are not supported.");
     if (t->is_malformed)
         return AMQP_ERROR_OF("decode-error", "The source or target is malformed.");
     return AMQP_NO_ERROR;
@@ -310,6 +309,9 @@ amqp_on_attach(struct amqp *a,
     struct amqp_address address;
     error = resolve(&attach, link, &address);
     struct slice name = amqp_address_name(&address);
+    if (error.condition == NULL)
+        error = amqp_filters_check(&attach.ours.filters, link->options,
+                                   &a->context->filter_error);
     if (error.condition == NULL && !is_permitted(a, link, name))
         error = amqp_link_denial(link);
     if (error.condition == NULL)

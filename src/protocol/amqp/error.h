@@ -5,7 +5,8 @@
 
 #include <stddef.h>
 
-/* An error condition and its description. Both strings are static. */
+/* An error condition and its description. Both strings are static, except as
+ * amqp_filters_check() describes. */
 struct amqp_error {
     const char *condition; /* NULL if there is no error. */
     const char *text;

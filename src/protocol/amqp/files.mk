@@ -7,6 +7,7 @@ src_protocol_amqp_libamqp_a_SOURCES = \
 	src/protocol/amqp/consumer.c \
 	src/protocol/amqp/encode.c src/protocol/amqp/encode.h \
 	src/protocol/amqp/error.c src/protocol/amqp/error.h \
+	src/protocol/amqp/filters.c src/protocol/amqp/filters.h \
 	src/protocol/amqp/frames.c \
 	src/protocol/amqp/internal.h \
 	src/protocol/amqp/link.c \

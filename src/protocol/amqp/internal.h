@@ -232,6 +232,8 @@ struct amqp {
 struct amqp_thread_context {
     struct amqp_options options;
     struct access_keys *keys; /* The most recently fetched access keys, or NULL. */
+    struct filter_error
+        filter_error; /* Why the latest invalid selector was rejected. */
 };
 
 /* --- login.c --- */

@@ -76,7 +76,8 @@ amqp_terminus_read(const struct amqp_value *value, bool is_source)
     t.dynamic_properties = amqp_next(&f);
     if (is_source) {
         t.distribution_mode = amqp_next(&f);
-        t.filters = amqp_next_of(&f, AMQP_MAP);
+        struct amqp_value filter_set = amqp_next_of(&f, AMQP_MAP);
+        t.filters = amqp_filters_read(&filter_set);
         t.default_outcome = amqp_next(&f);
         t.outcomes = amqp_next(&f);
     }
@@ -102,7 +103,7 @@ amqp_put_terminus(struct bytes *out, const struct amqp_terminus *t)
     amqp_put_value(out, &t->dynamic_properties);
     if (is_source) {
         amqp_put_value(out, &t->distribution_mode);
-        amqp_put_value(out, &t->filters);
+        amqp_put_filters(out, &t->filters);
         amqp_put_value(out, &t->default_outcome);
         amqp_put_value(out, &t->outcomes);
     }

@@ -3,7 +3,7 @@
 #ifndef HF_PROTOCOL_AMQP_TERMINUS_H
 #define HF_PROTOCOL_AMQP_TERMINUS_H
 
-#include "encoding/amqp_value.h"
+#include "protocol/amqp/filters.h"
 
 /* The capabilities that the server knows, as X(constant, symbol). */
 #define AMQP_CAPABILITIES(X)                                                           \
@@ -44,7 +44,7 @@ struct amqp_terminus {
     uint32_t capabilities; /* Unknown capabilities are left out. */
     /* Only a source has the remaining fields. */
     struct amqp_value distribution_mode;
-    struct amqp_value filters;
+    struct amqp_filters filters;
     struct amqp_value default_outcome;
     struct amqp_value outcomes;
 };
