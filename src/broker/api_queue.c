@@ -255,6 +255,25 @@ set(struct broker *b, const struct queue *q, struct api_request *request)
     api_finish(b, request, code, batch);
 }
 
+/* Stores the settings and message counts of q in the zeroed *info. */
+static void
+describe(struct broker *b, const struct queue *q, struct api_queue *info)
+{
+    const struct queue *target = queue_dead_target(b->state, q);
+    uint64_t delayed = delays_count(b, leader_queue_of(q));
+    uint64_t elsewhere = q->counts.in_flight + q->counts.dead + delayed;
+    memcpy(info->settings, q->settings, sizeof info->settings);
+    if (target != NULL)
+        memcpy(info->dead_letter_queue, target->name,
+               strnlen(target->name, API_NAME_BYTES));
+    info->created_ms = q->created_ms;
+    info->changed_ms = q->changed_ms;
+    info->waiting = q->counts.messages - elsewhere;
+    info->delayed = delayed;
+    info->in_flight = q->counts.in_flight;
+    info->dead = q->counts.dead;
+}
+
 static void
 get(struct broker *b, const struct queue *q, struct api_request *request)
 {
@@ -269,19 +288,7 @@ get(struct broker *b, const struct queue *q, struct api_request *request)
         return;
     }
     api_catch_up(b, leader_queue_of(q));
-    const struct queue *target = queue_dead_target(b->state, q);
-    uint64_t delayed = delays_count(b, leader_queue_of(q));
-    uint64_t elsewhere = q->counts.in_flight + q->counts.dead + delayed;
-    memcpy(info->settings, q->settings, sizeof info->settings);
-    if (target != NULL)
-        memcpy(info->dead_letter_queue, target->name,
-               strnlen(target->name, API_NAME_BYTES));
-    info->created_ms = q->created_ms;
-    info->changed_ms = q->changed_ms;
-    info->waiting = q->counts.messages - elsewhere;
-    info->delayed = delayed;
-    info->in_flight = q->counts.in_flight;
-    info->dead = q->counts.dead;
+    describe(b, q, info);
     request->info = info;
     if (request->wants_metadata && q->metadata != NULL)
         request->metadata = blob_get(q->metadata);
@@ -325,7 +332,9 @@ is_listed(const struct state *s,
             !access_denies(s, q, &verdict));
 }
 
-/* Replies with one page of queue names in sorted order. */
+/* Replies with one page of queue names in sorted order, and with their descriptions if the request
+ * asks for them. Unlike get(), this function does not first remove expired messages, because a
+ * page can have 1,000 queues. */
 static void
 list(struct broker *b, const struct queue *source_of, struct api_request *request)
 {
@@ -334,6 +343,13 @@ list(struct broker *b, const struct queue *source_of, struct api_request *reques
     uint32_t left = request->count == 0 || request->count > API_LIST_COUNT
                         ? API_LIST_COUNT
                         : request->count;
+    if (request->operation == API_QUEUE_LIST && request->wants_metadata) {
+        request->info = mem_try_calloc(left, sizeof *request->info);
+        if (request->info == NULL) {
+            api_refuse(b, request, FAILURE_NO_MEMORY);
+            return;
+        }
+    }
     const struct queue *q = state_queue_from(b->state, prefix, false);
     const struct queue *next =
         after.size == 0 ? q : state_queue_from(b->state, after, true);
@@ -348,6 +364,8 @@ list(struct broker *b, const struct queue *source_of, struct api_request *reques
             break;
         bytes_put_u8(&request->names, (uint8_t)strlen(q->name));
         bytes_put_text(&request->names, q->name);
+        if (request->info != NULL)
+            describe(b, q, &request->info[request->listed_count++]);
     }
     api_reply(b, request, batch_required_for_read(b));
 }

@@ -14,7 +14,8 @@ enum body_type {
 enum attributes_kind {
     ATTRIBUTES_NONE,
     ATTRIBUTES_JSON, /* A JSON object of strings, from the WebSocket protocol. */
-    ATTRIBUTES_SQS,
+    ATTRIBUTES_SQS,  /* See encoding/sqs_block.h. */
+    ATTRIBUTES_SMQ,  /* See encoding/smq_block.h. */
 };
 
 #endif

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "encoding/amqp_sections.h"
+#include "encoding/smq_block.h"
 #include "encoding/sqs_block.h"
 #include "filter/scalar.h"
 
@@ -270,6 +271,26 @@ add_sqs_attributes(struct decoder *d, struct slice encoded)
     }
 }
 
+static void
+add_smq_properties(struct decoder *d, struct slice block)
+{
+    struct smq_property p;
+    while (smq_block_next(&block, &p)) {
+        size_t known = d->f->entry_count;
+        uint32_t entry = entry_for(d, FIELDS_NONE, p.name);
+        /* A user property hides a system property with the same name. */
+        if (entry < known || p.type == SMQ_TYPE_BINARY)
+            continue;
+        struct value value =
+            p.type == SMQ_TYPE_NUMBER ? number_value(p.value) : text_value(p.value);
+        if (p.type == SMQ_TYPE_BOOLEAN)
+            value = (struct value){.type = slice_equal(p.value, slice_from_text("true"))
+                                               ? VALUE_TRUE
+                                               : VALUE_FALSE};
+        add_value(d->f, entry, value);
+    }
+}
+
 /* Converts an AMQP float or double through its decimal notation, so that the float 0.1
  * equals the number 0.1 in a filter. Returns false if the number is not finite. */
 static bool
@@ -366,6 +387,8 @@ fields_of_attributes(struct filter_view *view)
         (void)add_object(&d, source->attributes);
     else if (source->attributes_kind == ATTRIBUTES_SQS)
         add_sqs_attributes(&d, source->attributes);
+    else if (source->attributes_kind == ATTRIBUTES_SMQ)
+        add_smq_properties(&d, source->attributes);
     add_label(&d, "kind", source->kind);
     add_label(&d, "topic", source->subject);
     (void)view_spend(view, source->attributes.size);

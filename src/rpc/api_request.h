@@ -208,7 +208,8 @@ struct api_request {
     /* The changes to the tags and stored attributes. Append them with
      * metadata_put_change(). Owned. */
     struct bytes changes;
-    bool wants_metadata; /* For GET. If set, the reply includes `metadata`. */
+    /* If set, the reply to GET includes `metadata`, and the reply to LIST includes `info`. */
+    bool wants_metadata;
     bool has_dead_letter_queue;
     /* `target` names the dead-letter queue to set (empty to clear it), or the
      * destination queue for MOVE_START. */
@@ -242,7 +243,10 @@ struct api_request {
      * has message_count elements. */
     struct api_message *messages;
     uint32_t message_count;
-    struct api_queue *info; /* For GET. Owned. */
+    /* For GET, the description of the queue. For LIST with wants_metadata, an array of
+     * listed_count descriptions in the order of `names`. Owned. */
+    struct api_queue *info;
+    uint32_t listed_count;
     /* For GET, an owned reference to the encoded tags and stored attributes. It is NULL if
      * there are none, so read it with metadata_slice(). */
     struct blob *metadata;

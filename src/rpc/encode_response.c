@@ -249,6 +249,18 @@ code_queue(struct codec *c, struct api_queue *q)
     CODE(c, q->subscriptions);
 }
 
+static void
+code_queues(struct codec *c, struct api_request *api_request)
+{
+    size_t count = 1;
+    if (api_request->operation == API_QUEUE_LIST)
+        count = CODE_UP_TO(c, api_request->listed_count, API_LIST_COUNT);
+    if (!CODE_ARRAY(c, api_request->info, count))
+        count = api_request->listed_count = 0;
+    for (size_t i = 0; i < count; i++)
+        code_queue(c, &api_request->info[i]);
+}
+
 /* Encodes or decodes only the task fields that API replies show. */
 static void
 code_task(struct codec *c, struct queue_task *task)
@@ -302,8 +314,7 @@ code_api_reply(struct codec *c, struct api_request *api_request)
     code_buffer(c, &api_request->names);
     code_blob(c, &api_request->metadata);
     CODE_UP_TO(c, api_request->differing_setting, SETTING_COUNT);
-    if (CODE_ARRAY(c, api_request->info, 1))
-        code_queue(c, api_request->info);
+    code_queues(c, api_request);
     CODE(c, api_request->task_count);
     if (!CODE_ARRAY(c, api_request->tasks, api_request->task_count))
         api_request->task_count = 0;

@@ -2,9 +2,10 @@
 // tests/unit/protocol tests the details of each protocol.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import { Connection } from "./amqp.mjs";
 import { Cluster, printed, until } from "./lib.mjs";
 import { get, scrape, value } from "./monitoring.mjs";
-import { HttpConnection, smqRequest, sqsRequest } from "./sqs_smq.mjs";
+import { HttpConnection, elements, smqRequest, sqsRequest } from "./sqs_smq.mjs";
 
 let cluster;
 before(async () => { cluster = await Cluster.up(); }, { timeout: 60000 });
@@ -37,6 +38,38 @@ test("messages pass between SQS and SMQ on any node, with and without TLS", asyn
   const { Messages } = await sqs(one, "ReceiveMessage", {}, { listener: "sqs_tls" });
   assert.deepEqual(Messages.map((m) => m.Body), ["by SMQ"]);
   assert.equal((await sqs(two, "DeleteMessage", { ReceiptHandle: Messages[0].ReceiptHandle })).status, 200);
+});
+
+test("SMQ properties are converted to and from the attributes of SQS and AMQP", async (t) => {
+  const [one, two] = others(await cluster.waitLeader());
+  const amqp = await Connection.open(cluster.info.nodes[two].amqp);
+  t.after(() => amqp.close());
+  const properties = [["bytes", "AP8=", "BINARY"], ["count", "-3", "NUMBER"], ["flag", "true", "BOOLEAN"], ["text", "tea", "STRING"]];
+  const xml = properties.map(([name, text, type]) => `<PropertyValue><Name>${name}</Name><Value>${text}</Value><Type>${type}</Type></PropertyValue>`);
+  const send = () => smq(one, "POST", messages(), `<Message><MessageBody>b</MessageBody><UserProperties>${xml.join("")}</UserProperties></Message>`);
+  async function receive() {
+    const { text } = await smq(one, "GET", messages());
+    await smq(one, "DELETE", `${messages()}?ReceiptHandle=${handleOf(text)}`);
+    return elements(text, "Name").map((name, i) => [name, elements(text, "Value")[i], elements(text, "Type")[i]]);
+  }
+
+  await send();
+  const [{ MessageAttributes, ReceiptHandle }] = (await sqs(two, "ReceiveMessage", { MessageAttributeNames: ["All"] })).Messages;
+  assert.deepEqual(MessageAttributes, {
+    bytes: { DataType: "Binary", BinaryValue: "AP8=" }, count: { DataType: "Number", StringValue: "-3" },
+    flag: { DataType: "String", StringValue: "true" }, text: { DataType: "String", StringValue: "tea" },
+  });
+  await sqs(two, "DeleteMessage", { ReceiptHandle });
+  await sqs(two, "SendMessage", { MessageBody: "b", MessageAttributes });
+  assert.deepEqual(await receive(), properties.map((p) => (p[0] === "flag" ? ["flag", "true", "STRING"] : p)));
+
+  await send();
+  const receiver = await amqp.receiver(cluster.info.queue);
+  const message = await receiver.receive();
+  assert.deepEqual(message.application_properties, { bytes: Buffer.from([0, 255]), count: -3, flag: true, text: "tea" });
+  await receiver.settle(message);
+  await (await amqp.sender(cluster.info.queue)).send({ body: "b", application_properties: message.application_properties });
+  assert.deepEqual(await receive(), properties);
 });
 
 test("a message of the maximum size is accepted even if every character is escaped", async () => {

@@ -11,13 +11,18 @@
  * this program builds a signed request. If it starts with a line feed, the rest is sent
  * as a raw HTTP request instead.
  *
- * An API request to the core must respect its limits, and a response must be XML or
+ * The body also serves as the stored attributes of the message in a reply, and the length of the
+ * first line selects their encoding.
+ *
+ * The properties of a sent message must convert back to XML. An API request to the core must respect its limits, and a response must be XML or
  * empty. */
 #include "base/mem.h"
 #include "base/text.h"
+#include "encoding/smq_block.h"
 #include "protocol/http/hash.h"
 #include "protocol/http/server.h"
 #include "protocol/http/xml.h"
+#include "protocol/smq/internal.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <string.h>
@@ -78,17 +83,43 @@ put_request(struct slice first, struct slice body, struct bytes *out)
 }
 
 static void
-fill_reply(struct api_request *api_request, uint8_t how)
+check_sent(const struct api_send *send)
+{
+    struct slice all = blob_slice(send->publish.body);
+    struct slice text = slice_of(all.data, all.size - send->attributes_size);
+    struct content content = {.own = slice_of(slice_end(text), send->attributes_size)};
+    struct slice rest = content.own;
+    struct smq_property property;
+    struct xml_document d;
+    struct bytes xml = {0};
+    size_t count = 0;
+    require(utf8_is_valid(text) && send->priority <= 16);
+    while (smq_block_next(&rest, &property))
+        count++;
+    require(rest.size == 0);
+    bytes_put_text(&xml, "<Message>");
+    smq_properties_put(&content, &xml);
+    bytes_put_text(&xml, "</Message>");
+    require(xml_read(slice_of(xml.data, xml.size), &d) == ST_OK);
+    for (size_t i = 0; i < d.count; i++)
+        count -= d.elements[i].depth == 2;
+    require(count == 0);
+    xml_document_fini(&d);
+    bytes_fini(&xml);
+}
+
+static void
+fill_reply(struct api_request *api_request,
+           uint8_t how,
+           struct slice attributes,
+           uint8_t attributes_kind)
 {
     require(api_request->entries <= API_ENTRIES &&
             api_request->queue_size <= API_NAME_BYTES);
     require(api_request->setting_count <= SETTING_COUNT);
     for (unsigned i = 0; api_request->operation == API_SEND && i < api_request->entries;
-         i++) {
-        require(api_request->send[i].publish.body != NULL);
-        require(utf8_is_valid(blob_slice(api_request->send[i].publish.body)));
-        require(api_request->send[i].priority <= 16);
-    }
+         i++)
+        check_sent(&api_request->send[i]);
     api_request->code = codes[how & 7];
     if (api_request->results != NULL)
         api_request->results[0].code = codes[how >> 3 & 7];
@@ -99,8 +130,18 @@ fill_reply(struct api_request *api_request, uint8_t how)
     bytes_put_text(&api_request->names, "\3a-b");
     api_request->messages = mem_calloc(1, sizeof *api_request->messages);
     api_request->message_count = 1;
-    api_request->messages->body = blob_copy(slice_from_text("a\\u0000\\ud800"));
-    api_request->messages->fields.body_size = (how & 128) != 0 ? 7 : 13;
+    api_request->listed_count = api_request->wants_metadata;
+    struct message_fields *fields = &api_request->messages->fields;
+    struct bytes stored = {0};
+    /* The message key is the rest of the text after the body. */
+    bytes_put_text(&stored, "a\\u0000\\ud800");
+    fields->body_size = (how & 128) != 0 ? 7 : 13;
+    fields->key_size = (uint8_t)(stored.size - fields->body_size);
+    fields->attributes_size = (uint32_t)attributes.size;
+    fields->attributes_kind = attributes.size > 0 ? attributes_kind : ATTRIBUTES_NONE;
+    bytes_put_slice(&stored, attributes);
+    api_request->messages->body = blob_copy(slice_of(stored.data, stored.size));
+    bytes_fini(&stored);
 }
 
 static void
@@ -143,7 +184,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct api_request *api_request = (struct api_request *)(void *)to_core.first;
     if (api_request != NULL) {
         to_core = (struct mail_list){NULL, NULL};
-        fill_reply(api_request, data[0]);
+        /* Longer attributes could yield more elements than xml_read() accepts. */
+        fill_reply(api_request, data[0], slice_of(rest.data, rest.size % 4096),
+                   (uint8_t)(ATTRIBUTES_JSON + first.size % 3));
         http_conn_deliver(c, &api_request->rpc, &io);
     }
     if (first.size > 0) /* A raw request may produce no response or several. */

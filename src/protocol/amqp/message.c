@@ -353,6 +353,8 @@ put_attributes(struct bytes *out, const struct content *c)
         amqp_put_string(out, a->name);
         if (a->type == ATTRIBUTE_BINARY)
             amqp_put_binary(out, a->value);
+        else if (a->type == ATTRIBUTE_BOOLEAN)
+            amqp_put_bool(out, slice_equal(a->value, slice_from_text("true")));
         else if (a->type == ATTRIBUTE_NUMBER &&
                  json_plain_integer(a->value, &number) == ST_OK)
             amqp_put_long(out, number);

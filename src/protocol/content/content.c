@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "encoding/amqp_sections.h"
+#include "encoding/smq_block.h"
 #include "encoding/sqs_block.h"
 #include "protocol/content/notification.h"
 
@@ -38,7 +39,7 @@ add(struct content *c, struct slice name, struct slice value, enum attribute_typ
     c->attributes[c->attribute_count++] = (struct attribute){name, value, type};
 }
 
-/* --- WebSocket and SQS messages --- */
+/* --- WebSocket, SQS and SMQ messages --- */
 
 static struct slice
 unescape(struct content *c, struct slice raw)
@@ -75,6 +76,29 @@ read_sqs(struct content *c, struct slice block)
             : is_number ? ATTRIBUTE_NUMBER
                         : ATTRIBUTE_TEXT);
     }
+}
+
+static bool
+has_attribute(const struct content *c, struct slice name)
+{
+    for (size_t i = 0; i < c->attribute_count; i++)
+        if (slice_equal(c->attributes[i].name, name))
+            return true;
+    return false;
+}
+
+static void
+read_smq(struct content *c, struct slice block)
+{
+    static const enum attribute_type types[SMQ_TYPE_COUNT] = {
+        [SMQ_TYPE_STRING] = ATTRIBUTE_TEXT,     [SMQ_TYPE_NUMBER] = ATTRIBUTE_NUMBER,
+        [SMQ_TYPE_BOOLEAN] = ATTRIBUTE_BOOLEAN, [SMQ_TYPE_BINARY] = ATTRIBUTE_BINARY,
+        [SMQ_TYPE_SYSTEM] = ATTRIBUTE_TEXT,
+    };
+    struct smq_property p;
+    while (has_capacity(c) && smq_block_next(&block, &p))
+        if (p.type != SMQ_TYPE_SYSTEM || !has_attribute(c, p.name))
+            add(c, p.name, p.value, types[p.type]);
 }
 
 /* --- AMQP messages --- */
@@ -166,7 +190,7 @@ add_property(struct content *c, struct slice name, const struct amqp_value *v)
         return;
     case AMQP_BOOLEAN:
         add(c, name, slice_from_text(v->number != 0 ? "true" : "false"),
-            ATTRIBUTE_TEXT);
+            ATTRIBUTE_BOOLEAN);
         return;
     case AMQP_STRING:
     case AMQP_SYMBOL:
@@ -267,6 +291,8 @@ read_published(struct content *c,
         read_json(c, block);
     else if (fields->attributes_kind == ATTRIBUTES_SQS)
         read_sqs(c, block);
+    else if (fields->attributes_kind == ATTRIBUTES_SMQ)
+        read_smq(c, block);
     if (c->attribute_count > 1)
         sort_by_name(c);
 }
@@ -308,11 +334,8 @@ content_init(struct content *c,
 static void
 add_label(struct content *c, struct slice name, struct slice label)
 {
-    if (label.size == 0 || !has_capacity(c))
+    if (label.size == 0 || !has_capacity(c) || has_attribute(c, name))
         return;
-    for (size_t i = 0; i < c->attribute_count; i++)
-        if (slice_equal(c->attributes[i].name, name))
-            return;
     add(c, name, label, ATTRIBUTE_TEXT);
     sort_by_name(c);
 }

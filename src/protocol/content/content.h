@@ -13,8 +13,9 @@
 #define CONTENT_ATTRIBUTES 1024 /* Attributes beyond this count are not converted. */
 
 enum attribute_type {
-    ATTRIBUTE_TEXT,   /* UTF-8 */
-    ATTRIBUTE_NUMBER, /* A decimal number. */
+    ATTRIBUTE_TEXT,    /* UTF-8 */
+    ATTRIBUTE_NUMBER,  /* A decimal number. */
+    ATTRIBUTE_BOOLEAN, /* "true" or "false" */
     ATTRIBUTE_BINARY,
 };
 

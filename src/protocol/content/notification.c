@@ -63,6 +63,7 @@ put_attributes(struct bytes *out, struct slice stored, const struct content *pub
 {
     static const char *const types[] = {[ATTRIBUTE_TEXT] = "String",
                                         [ATTRIBUTE_NUMBER] = "Number",
+                                        [ATTRIBUTE_BOOLEAN] = "String",
                                         [ATTRIBUTE_BINARY] = "Binary"};
     struct sqs_block_attribute a;
     size_t count = 0;

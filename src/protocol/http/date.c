@@ -28,6 +28,14 @@ http_date_format(uint64_t unix_ms, struct bytes *out)
                  d.day, &months[(d.month - 1) * 3], d.year, d.hour, d.minute, d.second);
 }
 
+void
+http_timestamp_format(uint64_t unix_ms, struct bytes *out)
+{
+    struct calendar_time d = calendar_time_of(unix_ms / 1000);
+    bytes_printf(out, "%04u%02u%02uT%02u%02u%02uZ", d.year, d.month, d.day, d.hour,
+                 d.minute, d.second);
+}
+
 /* Returns true if text matches pattern, in which 0 matches any digit, A matches any
  * letter and every other character matches itself. */
 static bool

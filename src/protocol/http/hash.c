@@ -97,7 +97,15 @@ hash_hmac(struct hasher *h,
           struct slice data,
           uint8_t out[SHA256_BYTES])
 {
-    hmac(h, h->sha256, key, data, out);
+    if (key.size <= BLOCK_BYTES) {
+        hmac(h, h->sha256, key, data, out);
+        return;
+    }
+    /* RFC 2104 replaces a key that is longer than one block with its hash. */
+    uint8_t hashed[SHA256_BYTES];
+    hash_sha256(h, key, hashed);
+    hmac(h, h->sha256, slice_of(hashed, sizeof hashed), data, out);
+    OPENSSL_cleanse(hashed, sizeof hashed);
 }
 
 void

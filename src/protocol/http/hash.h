@@ -37,7 +37,7 @@ void hash_hmac_sha1(struct hasher *h,
                     struct slice data,
                     uint8_t out[SHA1_BYTES]);
 
-/* Computes the HMAC-SHA256 of data. The key must be at most 64 bytes long. */
+/* Computes the HMAC-SHA256 of data. The key may have any length. */
 void hash_hmac(struct hasher *h,
                struct slice key,
                struct slice data,

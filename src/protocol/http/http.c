@@ -165,7 +165,10 @@ large_reply_bytes(const struct rpc_msg *rpc)
         CONTAINER_OF(rpc, const struct api_request, rpc);
     if (api_request->operation == API_QUEUE_LIST ||
         api_request->operation == API_QUEUE_SOURCES)
-        return sizeof(*api_request) + (size_t)api_request->count * (1 + API_NAME_BYTES);
+        return sizeof(*api_request) +
+               (size_t)api_request->count *
+                   (1 + API_NAME_BYTES +
+                    (api_request->wants_metadata ? sizeof(struct api_queue) : 0));
     if (api_request->operation == API_TOPIC_LIST ||
         api_request->operation == API_SUBSCRIPTION_LIST)
         return (size_t)API_TOPIC_PAGE * SUBSCRIPTION_ROW_BYTES;

@@ -12,7 +12,8 @@
 #include "base/bytes.h"
 
 #define XML_LEVELS     16
-#define XML_ELEMENTS   1024
+/* The element limit allows an SMQ batch of 16 messages that all have every possible property. */
+#define XML_ELEMENTS   4096
 /* The maximum number of attributes of all elements together. */
 #define XML_ATTRIBUTES 1024
 

@@ -62,8 +62,10 @@ smq_fault_of(uint16_t failure)
         break;
     case FAILURE_BODY_SIZE:
         fault.code = SMQ_ARGUMENT;
-        snprintf(fault.text, sizeof(fault.text),
-                 "The MessageBody is longer than the queue's MaximumMessageSize.");
+        snprintf(
+            fault.text, sizeof(fault.text),
+            "The MessageBody and the properties together are longer than the queue's "
+            "MaximumMessageSize.");
         break;
     case FAILURE_DENIED:
     case FAILURE_DLQ_PERMISSION:

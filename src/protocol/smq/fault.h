@@ -11,7 +11,8 @@
     X(NO_AUTHORIZATION, "MissingAuthorizationHeader", 400,                             \
       "The Authorization header is missing.")                                          \
     X(AUTHORIZATION, "InvalidAuthorizationHeader", 400,                                \
-      "The Authorization header must be: MNS AccessKeyId:Signature.")                  \
+      "The Authorization header must be \"MNS ID:SIGNATURE\" or \"MNS4-HMAC-SHA256 "   \
+      "Credential=ID/YYYYMMDD/REGION/mns/aliyun_v4_request,Signature=SIGNATURE\".")    \
     X(NO_DATE, "MissingDateHeader", 400, "The Date header is missing.")                \
     X(DATE, "InvalidDateHeader", 400, "The Date header must be an HTTP date in GMT.")  \
     X(EXPIRED, "TimeExpired", 408, "The Date header is more than 15 minutes off.")     \

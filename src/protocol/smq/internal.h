@@ -5,12 +5,14 @@
  *   signature.c  authentication
  *   arguments.c  query parameters, numbers and receipt handles
  *   message.c    requests and responses of message operations
+ *   properties.c user properties and system properties of messages
  *   queue.c      requests and responses of queue operations
  *   reply.c      the parts that all responses share
  *   fault.c      errors */
 #ifndef HF_PROTOCOL_SMQ_INTERNAL_H
 #define HF_PROTOCOL_SMQ_INTERNAL_H
 
+#include "protocol/content/content.h"
 #include "protocol/http/exchange.h"
 #include "protocol/http/hash.h"
 #include "protocol/http/xml.h"
@@ -40,6 +42,7 @@ struct smq_thread_context {
     bool is_valid;
     struct hasher hasher;
     struct bytes text;  /* Scratch space for the string to sign or for a message. */
+    struct bytes block; /* The encoded properties of the message that is being sent. */
     struct bytes query; /* The storage for the slices in struct smq_query. */
 };
 
@@ -165,7 +168,26 @@ void smq_queue_delete_respond(struct smq_response_state *a,
 void smq_queue_list_respond(struct smq_response_state *a,
                             struct api_request *api_request);
 
+/* --- properties.c --- */
+
+/* Validates and encodes the properties of the Message element at the index `message` of the
+ * document. *ret_block is empty if there are none, and is valid until the next call.
+ * *ret_counted_bytes is the total size of their names and values. Overwrites the thread's scratch
+ * text. Returns false and sets a->fault if a property is invalid. */
+bool smq_properties_read(struct smq_request_state *a,
+                         const struct xml_document *d,
+                         size_t message,
+                         struct slice *ret_block,
+                         size_t *ret_counted_bytes) MUST_USE;
+
+/* Writes the UserProperties and SystemProperties elements of a message, and omits an element that
+ * would be empty. The caller must have passed ATTRIBUTES_SMQ to content_init(). */
+void smq_properties_put(const struct content *content, struct bytes *out);
+
 /* --- reply.c --- */
+
+/* Returns true if the bytes are valid UTF-8 that XML can represent. */
+bool smq_is_text(struct slice bytes);
 
 /* Sets the status and the common headers. If has_body is true, also writes the XML
  * declaration. */

@@ -4,7 +4,6 @@
 
 #include "base/mem.h"
 #include "base/text.h"
-#include "protocol/content/content.h"
 #include "protocol/content/system_attributes.h"
 
 #include <string.h>
@@ -72,7 +71,7 @@ body_of(struct slice text, struct bytes *buffer)
 }
 
 /* Validates the MessageBody element `e` and copies the message into *send. Saves the
- * body's MD5 for the response. Returns false on failure, and sets a->fault unless the
+ * body's MD5, the size of the message key (u8) and the key for the response. Returns false on failure, and sets a->fault unless the
  * cause is a lack of memory. */
 static bool
 use_body(struct smq_request_state *a,
@@ -91,12 +90,25 @@ use_body(struct smq_request_state *a,
                                       "MessageGroupId must be at most 128 bytes."};
         return false;
     }
-    send->publish.fields.type = 1;
+    send->publish.fields.type = BODY_TEXT;
     parts->body = body_of(e->text, &a->thread_context->text);
-    send->publish.counted_bytes = (uint32_t)e->text.size;
+    send->publish.counted_bytes += (uint32_t)e->text.size;
     hash_md5(&a->thread_context->hasher, e->text, md5);
     bytes_put(&a->x->saved_state, md5, sizeof md5);
+    bytes_put_u8(&a->x->saved_state, (uint8_t)parts->key.size);
+    bytes_put_slice(&a->x->saved_state, parts->key);
     return publish_set_parts(&send->publish, parts);
+}
+
+/* Returns true if the Priority element `e` stands for the default priority. Alibaba's Go SDK cannot
+ * omit the element, and sends 0 if the application sets no priority. From other clients, 0 is
+ * invalid. */
+static bool
+is_unset_priority(const struct smq_request_state *a, const struct xml_element *e)
+{
+    return slice_equal(e->text, slice_from_text("0")) &&
+           slice_begins_with(http_header(a->x->request, "user-agent"),
+                             "aliyun-sdk-go/");
 }
 
 /* Converts the Message element at the given index of the document, and stores the
@@ -129,12 +141,19 @@ use_message(struct smq_request_state *a,
                 return false;
             send->has_delay = true;
             send->publish.fields.delay_secs = value;
-        } else if (is_named(e, priority.name)) {
+        } else if (is_named(e, priority.name) && !is_unset_priority(a, e)) {
             if (!smq_read_number(e->text, &priority, &value, &a->fault))
                 return false;
             send->priority = (uint8_t)value;
         }
     }
+    size_t property_bytes;
+    if (!smq_properties_read(a, d, index, &parts.attributes, &property_bytes))
+        return false;
+    send->publish.counted_bytes = (uint32_t)property_bytes;
+    send->attributes_size = (uint32_t)parts.attributes.size;
+    send->attributes_kind =
+        parts.attributes.size > 0 ? ATTRIBUTES_SMQ : ATTRIBUTES_NONE;
     return use_body(a, body, &parts, send);
 }
 
@@ -198,6 +217,13 @@ put_md5(const uint8_t *md5, struct bytes *out)
 }
 
 static void
+put_group(struct slice key, struct bytes *out)
+{
+    if (key.size > 0 && smq_is_text(key))
+        xml_put_element(out, "MessageGroupId", key);
+}
+
+static void
 put_error(const struct smq_fault *fault, struct bytes *out)
 {
     xml_put_element(out, "ErrorCode", slice_from_text(smq_code_name(fault->code)));
@@ -218,15 +244,21 @@ smq_send_respond(struct smq_response_state *a, struct api_request *api_request)
         is_valid = is_valid && api_request->results[i].code == 0;
     smq_reply_begin(a, is_valid ? 201 : 500, true);
     smq_reply_open(a, a->saved.is_batch ? "Messages" : "Message");
+    struct reader stored = reader_of(a->stored);
     for (unsigned i = 0; i < api_request->entries; i++) {
+        struct slice md5 = read_slice(&stored, MD5_BYTES);
+        struct slice key = read_slice(&stored, read_u8(&stored));
         fault = smq_fault_of(api_request->results[i].code);
         bytes_put_text(body, a->saved.is_batch ? "<Message>" : "");
         if (fault.code != SMQ_NONE) {
             put_error(&fault, body);
         } else {
             put_id(&api_request->results[i].id, body);
-            put_md5(a->stored.data + (size_t)i * MD5_BYTES, body);
+            put_md5(md5.data, body);
         }
+        /* The Python SDK cannot read a partly failed batch that has additional elements. */
+        if (is_valid)
+            put_group(key, body);
         bytes_put_text(body, a->saved.is_batch ? "</Message>" : "");
     }
     smq_reply_close(a, a->saved.is_batch ? "Messages" : "Message");
@@ -265,14 +297,11 @@ smq_receive_request(struct smq_request_state *a)
 /* Writes the message body and its MD5. A body that XML cannot represent is sent as
  * base64, which the MessageBodyEncoding element indicates. */
 static void
-put_body(struct smq_response_state *a, const struct api_message *m)
+put_body(struct smq_response_state *a, const struct content *content)
 {
     struct bytes *out = &a->x->response.body;
     struct bytes *text = &a->thread_context->text;
-    struct content content;
-    content_init(&content, &m->handle.id, m->body, &m->fields,
-                 m->fields.attributes_kind);
-    struct slice json = content.body;
+    struct slice json = content->body;
     uint8_t md5[MD5_BYTES];
     bytes_clear(text);
     bool is_text = json_unescape(json, text) == ST_OK;
@@ -292,9 +321,8 @@ put_body(struct smq_response_state *a, const struct api_message *m)
     hash_md5(&a->thread_context->hasher, body, md5);
     put_md5(md5, out);
     xml_put_element(out, "MessageBody", body);
-    if (!is_text || content.type == BODY_BINARY)
+    if (!is_text || content->type == BODY_BINARY)
         xml_put_element(out, "MessageBodyEncoding", slice_of("base64", 6));
-    content_fini(&content);
 }
 
 static void
@@ -303,10 +331,6 @@ put_system_attributes(const struct api_message *m, struct bytes *out)
     struct system_attribute attributes[SYSTEM_ATTRIBUTE_COUNT];
     size_t attribute_count =
         system_attributes_of(m->body, &m->fields, &m->dead_letter, attributes);
-    struct slice key =
-        slice_of(m->body->data + m->fields.body_size, m->fields.key_size);
-    if (attribute_count > 0 && key.size > 0 && xml_can_carry(key))
-        xml_put_element(out, "MessageGroupId", key);
     for (const struct system_attribute *f = attributes;
          f < attributes + attribute_count; f++) {
         const char *name = system_attribute_info(f->id)->sqs;
@@ -322,6 +346,8 @@ put_message(struct smq_response_state *a, const struct api_message *m)
 {
     struct bytes *out = &a->x->response.body;
     bool is_peek = a->saved.operation == SMQ_OP_PEEK;
+    struct content content;
+    content_init(&content, &m->handle.id, m->body, &m->fields, ATTRIBUTES_SMQ);
     put_id(&m->handle.id, out);
     if (!is_peek) {
         bytes_put_text(out, "<ReceiptHandle>");
@@ -329,13 +355,16 @@ put_message(struct smq_response_state *a, const struct api_message *m)
         bytes_put_text(out, "</ReceiptHandle>");
         xml_put_number(out, "NextVisibleTime", m->until_ms);
     }
-    put_body(a, m);
+    put_body(a, &content);
     xml_put_number(out, "EnqueueTime", m->fields.received_ms);
     xml_put_number(out, "FirstDequeueTime",
                    m->first_ms == 0 ? m->fields.received_ms : m->first_ms);
     xml_put_number(out, "DequeueCount", m->deliveries);
     xml_put_number(out, "Priority", m->fields.priority);
+    put_group(content.key, out);
     put_system_attributes(m, out);
+    smq_properties_put(&content, out);
+    content_fini(&content);
 }
 
 void

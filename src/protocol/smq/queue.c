@@ -2,6 +2,8 @@
  * and list. */
 #include "protocol/smq/internal.h"
 
+#include "protocol/http/header.h"
+
 #include <string.h>
 
 #define LIST_COUNT 1000
@@ -121,15 +123,10 @@ smq_queue_get_request(struct smq_request_state *a)
                            a->x->conn, a->queue, 0);
 }
 
-void
-smq_queue_get_respond(struct smq_response_state *a, struct api_request *api_request)
+static void
+put_description(struct slice name, const struct api_queue *info, struct bytes *body)
 {
-    struct bytes *body = &a->x->response.body;
-    const struct api_queue *info = api_request->info;
-    smq_reply_begin(a, 200, true);
-    smq_reply_open(a, "Queue");
-    xml_put_element(body, "QueueName",
-                    slice_of(api_request->queue, api_request->queue_size));
+    xml_put_element(body, "QueueName", name);
     xml_put_number(body, "CreateTime", info->created_ms / 1000);
     xml_put_number(body, "LastModifyTime", info->changed_ms / 1000);
     for (size_t i = 0; i < ATTRIBUTE_COUNT; i++)
@@ -139,6 +136,15 @@ smq_queue_get_respond(struct smq_response_state *a, struct api_request *api_requ
     xml_put_number(body, "ActiveMessages", info->waiting);
     xml_put_number(body, "InactiveMessages", info->in_flight);
     xml_put_number(body, "DelayMessages", info->delayed);
+}
+
+void
+smq_queue_get_respond(struct smq_response_state *a, struct api_request *api_request)
+{
+    smq_reply_begin(a, 200, true);
+    smq_reply_open(a, "Queue");
+    put_description(slice_of(api_request->queue, api_request->queue_size),
+                    api_request->info, &a->x->response.body);
     smq_reply_close(a, "Queue");
 }
 
@@ -178,6 +184,8 @@ build_list(struct smq_request_state *a, uint32_t max)
     if (api_request == NULL)
         return NULL;
     api_request->count = max;
+    api_request->wants_metadata =
+        header_token_equal(http_header(a->x->request, "x-mns-with-meta"), "true");
     api_request->viewer = access_key_viewer(a->key);
     if (api_request->viewer != NULL &&
         use_name(a, "x-mns-prefix", api_request->prefix, &api_request->prefix_size) &&
@@ -208,13 +216,16 @@ smq_queue_list_respond(struct smq_response_state *a, struct api_request *api_req
     struct slice name = {NULL, 0};
     smq_reply_begin(a, 200, true);
     smq_reply_open(a, "Queues");
-    while (reader_left(&names) > 0) {
+    for (uint32_t i = 0; reader_left(&names) > 0; i++) {
         name = read_slice(&names, read_u8(&names));
         bytes_put_text(body, "<Queue><QueueURL>");
         smq_reply_put_host(a, body);
         bytes_put_text(body, "/queues/");
         xml_put_text(body, name);
-        bytes_put_text(body, "</QueueURL></Queue>");
+        bytes_put_text(body, "</QueueURL>");
+        if (i < api_request->listed_count)
+            put_description(name, &api_request->info[i], body);
+        bytes_put_text(body, "</Queue>");
     }
     if (api_request->has_more)
         xml_put_element(body, "NextMarker", name);

@@ -2,6 +2,14 @@
  * namespace, and errors. */
 #include "protocol/smq/internal.h"
 
+#include "base/text.h"
+
+bool
+smq_is_text(struct slice bytes)
+{
+    return utf8_is_valid(bytes) && xml_can_carry(bytes);
+}
+
 void
 smq_reply_put_host(const struct smq_response_state *a, struct bytes *out)
 {

@@ -1,39 +1,126 @@
-/* Verifies SMQ signatures. A signature is the HMAC-SHA1 of the following text, keyed
- * with the access key's secret:
+/* Verifies SMQ signatures of versions 2 and 4.
+ *
+ * A version 2 signature is the HMAC-SHA1 of the following text, keyed with the access key's secret:
  *
  *   METHOD \n Content-MD5 \n Content-Type \n Date \n
  *   x-mns-...:value \n          one line per header, lower-case names, sorted
- *   path?query                  exactly as received */
+ *   path?query                  exactly as received
+ *
+ * A version 4 signature is the HMAC-SHA256 of the following text, keyed with a key that is derived
+ * from the secret and the scope:
+ *
+ *   ALGORITHM \n
+ *   19941106T084937Z \n         the time in the Date header
+ *   SCOPE \n                    DAY/REGION/mns/TERMINATOR
+ *   METHOD \n path \n
+ *   query \n                    lower-case names, sorted, with canonical percent-encoding
+ *   name:value \n               one line each for Content-MD5, Content-Type and x-mns-..., as above
+ *   \n
+ *
+ * Both versions cover the body only through Content-MD5, which is optional. */
 #include "protocol/smq/signature.h"
 
 #include "base/text.h"
 #include "protocol/http/date.h"
+#include "protocol/http/header.h"
 
 #include <openssl/crypto.h>
 #include <string.h>
 
-#define SKEW_MS         (15 * 60 * 1000)
-#define SIGNATURE_BYTES 28 /* A SHA-1 digest in base64. */
-#define MD5_TEXT_BYTES  24 /* An MD5 digest in base64. */
-#define HEX_TEXT_BYTES  44 /* The 32 hexadecimal digits of an MD5 digest in base64. */
+#define SKEW_MS            (15 * 60 * 1000)
+#define V2_SIGNATURE_BYTES 28 /* A SHA-1 digest in base64. */
+#define V4_SIGNATURE_BYTES (2 * SHA256_BYTES)
+#define MD5_TEXT_BYTES     24 /* An MD5 digest in base64. */
+#define HEX_TEXT_BYTES     44 /* The 32 hexadecimal digits of an MD5 digest in base64. */
+#define DAY_BYTES          8
+#define SCOPE_PARTS        4
+#define KEY_PREFIX_BYTES   9
+/* The maximum number of query parameters that version 4 sorts. A valid query has fewer. */
+#define QUERY_ITEMS        16
+
+/* The constants of one variant of version 4. */
+struct algorithm {
+    const char *name;
+    char key_prefix[KEY_PREFIX_BYTES + 1];
+    const char *terminator;
+};
+
+/* The Java SDK uses the second variant in Alibaba's private clouds. */
+static const struct algorithm algorithms[] = {
+    {"MNS4-HMAC-SHA256", "aliyun_v4", "aliyun_v4_request"},
+    {"APSARA-MNS4-HMAC-SHA256", "apsara_v4", "apsara_v4_request"},
+};
 
 struct authorization {
     struct slice id;
     struct slice signature;
+    const struct algorithm *algorithm; /* NULL for version 2, which has no scope. */
+    struct slice scope;
+    struct slice scope_parts[SCOPE_PARTS];
 };
+
+/* Removes prefix from the start of *text. Returns false if the text does not start with it. */
+static bool
+skip(struct slice *text, const char *prefix)
+{
+    if (!slice_begins_with(*text, prefix))
+        return false;
+    *text = slice_of(text->data + strlen(prefix), text->size - strlen(prefix));
+    return true;
+}
+
+/* Removes and returns the text before the first separator, and removes that separator. If there is
+ * no separator, removes and returns the entire text. */
+static struct slice
+take_until(struct slice *text, char separator)
+{
+    const uint8_t *end =
+        text->size == 0 ? NULL : memchr(text->data, separator, text->size);
+    struct slice taken =
+        end == NULL ? *text : slice_of(text->data, (size_t)(end - text->data));
+    size_t used = taken.size + (end != NULL);
+    *text = slice_of(text->data + used, text->size - used);
+    return taken;
+}
+
+/* Parses " Credential=ID/SCOPE,Signature=SIGNATURE", which follows the name of ret->algorithm. */
+static bool
+read_credential(struct slice value, struct authorization *ret)
+{
+    if (!skip(&value, " Credential="))
+        return false;
+    struct slice credential = take_until(&value, ',');
+    ret->id = take_until(&credential, '/');
+    ret->scope = credential;
+    for (size_t i = 0; i < SCOPE_PARTS - 1; i++)
+        ret->scope_parts[i] = take_until(&credential, '/');
+    ret->scope_parts[SCOPE_PARTS - 1] = credential;
+    (void)skip(&value, " ");
+    if (!skip(&value, "Signature="))
+        return false;
+    ret->signature = value;
+    return ret->scope_parts[0].size == DAY_BYTES && ret->scope_parts[1].size > 0 &&
+           slice_equal(ret->scope_parts[2], slice_from_text("mns")) &&
+           slice_equal(ret->scope_parts[3],
+                       slice_from_text(ret->algorithm->terminator));
+}
 
 static bool
 read_authorization(struct slice value, struct authorization *ret)
 {
-    if (value.size < 4 || memcmp(value.data, "MNS ", 4) != 0)
-        return false;
-    value = slice_of(value.data + 4, value.size - 4);
-    const uint8_t *colon = value.size == 0 ? NULL : memchr(value.data, ':', value.size);
-    if (colon == NULL)
-        return false;
-    ret->id = slice_of(value.data, (size_t)(colon - value.data));
-    ret->signature = slice_of(colon + 1, value.size - ret->id.size - 1);
-    return ret->id.size > 0 && ret->signature.size > 0;
+    *ret = (struct authorization){.algorithm = NULL};
+    if (skip(&value, "MNS ")) {
+        ret->id = take_until(&value, ':');
+        ret->signature = value;
+        return ret->id.size > 0 && ret->signature.size > 0;
+    }
+    for (size_t i = 0; i < sizeof algorithms / sizeof algorithms[0]; i++) {
+        ret->algorithm = &algorithms[i];
+        if (skip(&value, ret->algorithm->name))
+            return read_credential(value, ret) && ret->id.size > 0 &&
+                   ret->signature.size > 0;
+    }
+    return false;
 }
 
 static bool
@@ -50,9 +137,12 @@ lower(uint8_t c)
 }
 
 static bool
-is_signed_header(struct slice name)
+is_signed_header(struct slice name, bool is_v4)
 {
     static const char prefix[] = "x-mns-";
+    if (header_token_equal(name, "content-md5") ||
+        header_token_equal(name, "content-type"))
+        return is_v4;
     if (name.size < sizeof(prefix) - 1)
         return false;
     for (size_t i = 0; i < sizeof(prefix) - 1; i++)
@@ -70,31 +160,117 @@ is_before(struct slice a, struct slice b)
     return a.size < b.size;
 }
 
+/* Inserts a header or query parameter into an array of `count` items that are sorted by name. */
 static void
-put_signed_headers(const struct http_request *r, struct bytes *out)
+insert_sorted(struct http_header *sorted, size_t count, struct http_header item)
 {
-    const struct http_header *sorted[LIMIT_HTTP_HEADERS];
+    for (; count > 0 && is_before(item.name, sorted[count - 1].name); count--)
+        sorted[count] = sorted[count - 1];
+    sorted[count] = item;
+}
+
+static void
+put_lower(struct slice name, struct bytes *out)
+{
+    for (size_t i = 0; i < name.size; i++)
+        bytes_put_u8(out, lower(name.data[i]));
+}
+
+static void
+put_signed_headers(const struct http_request *r, bool is_v4, struct bytes *out)
+{
+    struct http_header sorted[LIMIT_HTTP_HEADERS];
     size_t count = 0;
-    for (size_t i = 0; i < r->header_count; i++) {
-        const struct http_header *h = &r->headers[i];
-        if (!is_signed_header(h->name))
-            continue;
-        size_t place = count++;
-        for (; place > 0 && is_before(h->name, sorted[place - 1]->name); place--)
-            sorted[place] = sorted[place - 1];
-        sorted[place] = h;
-    }
+    for (size_t i = 0; i < r->header_count; i++)
+        if (is_signed_header(r->headers[i].name, is_v4))
+            insert_sorted(sorted, count++, r->headers[i]);
     for (size_t i = 0; i < count; i++) {
-        for (size_t k = 0; k < sorted[i]->name.size; k++)
-            bytes_put_u8(out, lower(sorted[i]->name.data[k]));
+        put_lower(sorted[i].name, out);
         bytes_put_u8(out, ':');
-        bytes_put_slice(out, sorted[i]->value);
+        bytes_put_slice(out, sorted[i].value);
         bytes_put_u8(out, '\n');
     }
 }
 
+static bool
+is_unreserved(uint8_t c)
+{
+    return (lower(c) >= 'a' && lower(c) <= 'z') || (c >= '0' && c <= '9') || c == '-' ||
+           c == '_' || c == '.' || c == '~';
+}
+
+/* Decodes a path or a query value, and appends it with every character percent-encoded that RFC
+ * 3986 does not call unreserved. A path keeps its slashes. Returns false if text is malformed. */
+static bool
+put_encoded(struct slice text, bool is_path, struct bytes *out)
+{
+    struct bytes decoded = {0};
+    bool is_valid = http_decode(text, false, &decoded) == ST_OK;
+    for (size_t i = 0; i < decoded.size; i++) {
+        uint8_t c = decoded.data[i];
+        if (is_unreserved(c) || (is_path && c == '/'))
+            bytes_put_u8(out, c);
+        else
+            bytes_printf(out, "%%%02X", c);
+    }
+    bytes_fini(&decoded);
+    return is_valid;
+}
+
+/* Appends the query in the form of version 4. Returns false if it is malformed or too long. */
+static bool
+put_query(struct slice query, struct bytes *out)
+{
+    struct http_header sorted[QUERY_ITEMS];
+    struct http_header item;
+    size_t count = 0;
+    while (http_next_item(&query, &item.name, &item.value)) {
+        if (count == QUERY_ITEMS)
+            return false;
+        insert_sorted(sorted, count++, item);
+    }
+    for (size_t i = 0; i < count; i++) {
+        bytes_put_text(out, i > 0 ? "&" : "");
+        put_lower(sorted[i].name, out);
+        bytes_put_text(out, sorted[i].value.size > 0 ? "=" : "");
+        if (!put_encoded(sorted[i].value, false, out))
+            return false;
+    }
+    return true;
+}
+
+/* Appends the text that a version 4 signature covers. Returns false if no signature can be valid,
+ * because the scope names a different day than the Date header or the target is malformed. */
+static bool
+put_v4_text(const struct http_request *r,
+            const struct authorization *a,
+            uint64_t date_ms,
+            struct bytes *out)
+{
+    bytes_printf(out, "%s\n", a->algorithm->name);
+    size_t timestamp = out->size;
+    http_timestamp_format(date_ms, out);
+    if (!slice_equal(a->scope_parts[0], slice_of(out->data + timestamp, DAY_BYTES)))
+        return false;
+    bytes_put_u8(out, '\n');
+    bytes_put_slice(out, a->scope);
+    bytes_put_u8(out, '\n');
+    bytes_put_slice(out, r->method);
+    bytes_put_u8(out, '\n');
+    if (!put_encoded(r->path, true, out))
+        return false;
+    bytes_put_u8(out, '\n');
+    if (!put_query(r->query, out))
+        return false;
+    bytes_put_u8(out, '\n');
+    put_signed_headers(r, true, out);
+    bytes_put_u8(out, '\n');
+    return true;
+}
+
+/* Appends the text that a version 2 signature covers. */
 static void
-put_text_to_sign(const struct http_request *r, struct slice date, struct bytes *out)
+put_v2_text(const struct http_request *r, struct slice date, struct bytes *out)
 {
     const struct slice lines[] = {r->method, http_header(r, "content-md5"),
                                   http_header(r, "content-type"), date};
@@ -102,10 +278,45 @@ put_text_to_sign(const struct http_request *r, struct slice date, struct bytes *
         bytes_put_slice(out, lines[i]);
         bytes_put_u8(out, '\n');
     }
-    put_signed_headers(r, out);
+    put_signed_headers(r, false, out);
     /* A client behind a proxy signs only the path and query, without the "http://host"
      * prefix of the target. */
     bytes_put(out, r->path.data, (size_t)(slice_end(r->target) - r->path.data));
+}
+
+/* Computes the version 4 signature of text. The signing key is derived from the secret with one
+ * HMAC for each part of the scope. */
+static void
+sign_v4(struct hasher *hasher,
+        const struct authorization *a,
+        struct slice secret,
+        struct slice text,
+        uint8_t out[V4_SIGNATURE_BYTES])
+{
+    uint8_t key[KEY_PREFIX_BYTES + ACCESS_SECRET_BYTES];
+    uint8_t hash[SHA256_BYTES];
+    size_t key_size = KEY_PREFIX_BYTES + secret.size;
+    memcpy(key, a->algorithm->key_prefix, KEY_PREFIX_BYTES);
+    memcpy(key + KEY_PREFIX_BYTES, secret.data, secret.size);
+    for (size_t i = 0; i < SCOPE_PARTS; i++) {
+        hash_hmac(hasher, slice_of(key, key_size), a->scope_parts[i], hash);
+        key_size = sizeof hash;
+        memcpy(key, hash, key_size);
+    }
+    hash_hmac(hasher, slice_of(key, key_size), text, hash);
+    hash_write_hex(slice_of(hash, sizeof hash), out);
+    OPENSSL_cleanse(key, sizeof key);
+}
+
+static void
+sign_v2(struct hasher *hasher,
+        struct slice secret,
+        struct slice text,
+        uint8_t out[V2_SIGNATURE_BYTES])
+{
+    uint8_t hash[SHA1_BYTES];
+    hash_hmac_sha1(hasher, secret, text, hash);
+    base64_encode(slice_of(hash, sizeof hash), out);
 }
 
 /* Returns true if the signature matches the key's current secret or its unexpired
@@ -115,19 +326,20 @@ is_signed(struct hasher *hasher,
           const struct access_key *key,
           uint64_t now_ms,
           struct slice text,
-          struct slice signature,
+          const struct authorization *a,
           struct credential *ret_credential)
 {
-    for (unsigned i = 0; i < 2; i++) {
-        uint8_t hash[SHA1_BYTES];
-        uint8_t expected[SIGNATURE_BYTES];
-        if (key->secret_size[i] == 0 || (i == 1 && now_ms >= key->until_ms))
+    size_t size = a->algorithm == NULL ? V2_SIGNATURE_BYTES : V4_SIGNATURE_BYTES;
+    for (unsigned i = 0; i < 2 && a->signature.size == size; i++) {
+        uint8_t expected[V4_SIGNATURE_BYTES];
+        struct slice secret = slice_of(key->secret[i], key->secret_size[i]);
+        if (secret.size == 0 || (i == 1 && now_ms >= key->until_ms))
             continue;
-        hash_hmac_sha1(hasher, slice_of(key->secret[i], key->secret_size[i]), text,
-                       hash);
-        base64_encode(slice_of(hash, sizeof(hash)), expected);
-        if (signature.size == SIGNATURE_BYTES &&
-            CRYPTO_memcmp(signature.data, expected, SIGNATURE_BYTES) == 0) {
+        if (a->algorithm == NULL)
+            sign_v2(hasher, secret, text, expected);
+        else
+            sign_v4(hasher, a, secret, text, expected);
+        if (CRYPTO_memcmp(a->signature.data, expected, size) == 0) {
             *ret_credential = access_credential(key, i);
             return true;
         }
@@ -190,9 +402,12 @@ smq_signature_check(struct http_exchange *x,
     if (key == NULL)
         return reject(x, a.id, SMQ_KEY, "unknown access key");
     bytes_clear(text);
-    put_text_to_sign(r, date, text);
-    if (!is_signed(hasher, key, x->now_ms, slice_of(text->data, text->size),
-                   a.signature, &x->credential))
+    if (a.algorithm == NULL)
+        put_v2_text(r, date, text);
+    else if (!put_v4_text(r, &a, date_ms, text))
+        return reject(x, a.id, SMQ_SIGNATURE, "wrong signature");
+    if (!is_signed(hasher, key, x->now_ms, slice_of(text->data, text->size), &a,
+                   &x->credential))
         return reject(x, a.id, SMQ_SIGNATURE, "wrong signature");
     struct slice digest = http_header(r, "content-md5");
     if (digest.size > 0 && !is_digest_of(hasher, digest, r->body))

@@ -47,7 +47,7 @@ is_for(const struct http_request *r)
     bool is_queues = slice_begins_with(r->path, "/queues/") ||
                      slice_equal(r->path, slice_from_text("/queues"));
     return (is_queues && http_header(r, "x-amz-target").data == NULL) ||
-           slice_begins_with(http_header(r, "authorization"), "MNS ") ||
+           slice_begins_with(http_header(r, "authorization"), "MNS") ||
            http_header(r, "x-mns-version").data != NULL;
 }
 
@@ -227,19 +227,20 @@ build_api_request(struct smq_request_state *a, struct smq_saved *saved)
         api_request = request_for_queue(a, saved);
     if (api_request == NULL && a->fault.code == SMQ_NONE)
         a->fault.code = SMQ_INTERNAL; /* Out of memory. */
-    api_request_set_actor(api_request, a->key, VIA_SMQ);
     if (api_request != NULL)
         api_request->verdict = a->verdict;
     api_request_set_actor(api_request, a->key, VIA_SMQ);
     return api_request;
 }
 
-/* Frees the scratch buffer if a large message has enlarged it. */
+/* Frees each scratch buffer that a large message has enlarged. */
 static void
 trim_scratch(struct smq_thread_context *thread_context)
 {
     if (thread_context->text.capacity > STORED_BYTES)
         bytes_fini(&thread_context->text);
+    if (thread_context->block.capacity > STORED_BYTES)
+        bytes_fini(&thread_context->block);
 }
 
 static struct api_request *
@@ -304,6 +305,7 @@ thread_context_free(void *context)
     struct smq_thread_context *thread_context = context;
     hasher_fini(&thread_context->hasher);
     bytes_fini(&thread_context->text);
+    bytes_fini(&thread_context->block);
     bytes_fini(&thread_context->query);
     mem_free(thread_context);
 }

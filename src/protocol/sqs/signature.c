@@ -204,20 +204,11 @@ derive(struct signature_checker *c,
     struct hasher *h = c->hasher;
     struct slice key = slice_of(out, SHA256_BYTES);
     memcpy(first + 4, secret.data, secret.size);
-    /* HMAC (RFC 2104) requires that a key longer than the block size of 64 bytes is
-     * replaced by its hash. */
-    struct slice start = slice_of(first, 4 + secret.size);
-    uint8_t hashed[SHA256_BYTES];
-    if (start.size > 64) {
-        hash_sha256(h, start, hashed);
-        start = slice_of(hashed, sizeof(hashed));
-    }
-    hash_hmac(h, start, claim->scope[1], out);
+    hash_hmac(h, slice_of(first, 4 + secret.size), claim->scope[1], out);
     hash_hmac(h, key, claim->scope[2], out);
     hash_hmac(h, key, claim->scope[3], out);
     hash_hmac(h, key, claim->scope[4], out);
     OPENSSL_cleanse(first, sizeof(first));
-    OPENSSL_cleanse(hashed, sizeof(hashed));
     c->derived_count++;
 }
 

@@ -201,6 +201,23 @@ START_TEST(listing_is_sorted_paginated_and_filtered_by_permissions)
 }
 END_TEST
 
+START_TEST(a_listing_can_include_the_settings_and_the_counts)
+{
+    ck_assert_uint_eq(create("a", SETTING_WAIT_SECS, 3), 0);
+    ck_assert_uint_eq(create("z", SETTING_WAIT_SECS, 4), 0);
+    send_text(&w, "one", 0);
+    send_text(&w, "two", 60);
+    struct api_request *api_request = list("", "", 2);
+    api_request->wants_metadata = true;
+    struct api_request *reply = execute(&w, api_request);
+    ck_assert(reply->listed_count == 2 && reply->has_more);
+    ck_assert_uint_eq(reply->info[0].settings[SETTING_WAIT_SECS], 3);
+    ck_assert_uint_eq(reply->info[0].waiting, 0);
+    ck_assert(reply->info[1].waiting == 1 && reply->info[1].delayed == 1);
+    rpc_free(&reply->rpc);
+}
+END_TEST
+
 START_TEST(a_dead_letter_queue_lists_its_source_queues)
 {
     for (int i = 0; i < 3; i++) {
@@ -225,6 +242,7 @@ suite_queues(void)
     tcase_add_test(tc, get_returns_the_changed_settings_and_the_counts);
     tcase_add_test(tc, unknown_queues_and_invalid_changes_are_rejected);
     tcase_add_test(tc, listing_is_sorted_paginated_and_filtered_by_permissions);
+    tcase_add_test(tc, a_listing_can_include_the_settings_and_the_counts);
     tcase_add_test(tc, a_dead_letter_queue_lists_its_source_queues);
     suite_add_tcase(suite, tc);
     return suite;

@@ -1,4 +1,5 @@
 /* Tests which messages match a filter, in every stored encoding. */
+#include "encoding/smq_block.h"
 #include "encoding/sqs_block.h"
 #include "rig.h"
 #include "suites.h"
@@ -218,6 +219,39 @@ START_TEST(sqs_attributes_are_matched_by_their_type)
 }
 END_TEST
 
+START_TEST(smq_properties_are_matched_by_their_type)
+{
+    static const struct {
+        enum smq_type type;
+        const char *name;
+        const char *value;
+    } properties[] = {
+        {SMQ_TYPE_NUMBER, "n", "1e2"},
+        {SMQ_TYPE_BOOLEAN, "b", "true"},
+        {SMQ_TYPE_BINARY, "x", "a"},
+        {SMQ_TYPE_STRING, "baggage", "user"},
+        {SMQ_TYPE_SYSTEM, "baggage", "system"},
+        {SMQ_TYPE_SYSTEM, "tracestate", "s"},
+    };
+    struct bytes block = {0};
+    for (size_t i = 0; i < COUNT_OF(properties); i++)
+        smq_block_put(&(struct smq_property){properties[i].type,
+                                             slice_from_text(properties[i].name),
+                                             slice_from_text(properties[i].value)},
+                      &block);
+    struct message_source m = {.attributes = contents(&block),
+                               .body_type = BODY_TEXT,
+                               .attributes_kind = ATTRIBUTES_SMQ};
+    ck_assert(matches(FILTER_SNS_ATTRIBUTES,
+                      "{'n':[100],'b':[true],'baggage':['user'],'tracestate':['s']}",
+                      m));
+    ck_assert(!matches(FILTER_SNS_ATTRIBUTES, "{'b':['true']}", m));
+    ck_assert(!matches(FILTER_SNS_ATTRIBUTES, "{'x':['a']}", m));
+    ck_assert(!matches(FILTER_SNS_ATTRIBUTES, "{'baggage':['system']}", m));
+    bytes_fini(&block);
+}
+END_TEST
+
 START_TEST(json_attributes_and_labels_are_attributes)
 {
     struct message_source m = {
@@ -302,6 +336,7 @@ match_suite(void)
     tcase_add_test(tc, texts_of_every_size_are_compared_in_every_byte);
     tcase_add_test(tc, policies_follow_the_structure_of_the_body);
     tcase_add_test(tc, sqs_attributes_are_matched_by_their_type);
+    tcase_add_test(tc, smq_properties_are_matched_by_their_type);
     tcase_add_test(tc, json_attributes_and_labels_are_attributes);
     tcase_add_test(tc, amqp_properties_and_data_sections_are_matched);
     tcase_add_test(tc, binary_body_is_matched_if_it_is_json);

@@ -377,6 +377,7 @@ START_TEST(queue_and_task_descriptions_round_trip)
     original->is_new = original->has_more = true;
     bytes_put_text(&original->names, "\1a");
     original->info = mem_copy(&info, sizeof info);
+    original->listed_count = original->operation == API_QUEUE_LIST;
     original->tasks = mem_copy(tasks, sizeof tasks);
     original->task_count = 2;
     reply(&original->rpc, &decoded->rpc);

@@ -8,7 +8,7 @@
 
 /* Pairs of an AMQP message and its expected conversion. The conversion lists the body
  * type, the body and the attributes. An attribute is written as its name, a type letter
- * (T, N or B) and its value. */
+ * (T for text, N for a number, L for a boolean, B for binary) and its value. */
 static const char *const messages[][2] = {
     {"HEADER()", "1 "},
     {"VALUE[40]", "1 "},
@@ -19,7 +19,7 @@ static const char *const messages[][2] = {
     {"VALUE[5407]", "2 AFN3VAc= x-body-encodingTamqp"},
     {"VALUE[a101ff]", "2 AFN3oQH/ x-body-encodingTamqp"},
     {"APPLICATION_PROPERTIES{'e' <x> 'd' _ 'c' [54f9] 'b' yes 'a' 'text' '' 1 2 3}",
-     "1  aTtext bTtrue cN-7 eBx"},
+     "1  aTtext bLtrue cN-7 eBx"},
     {"APPLICATION_PROPERTIES{'a' 18446744073709551615 'b' [818000000000000000]}",
      "1  aN18446744073709551615 bN-9223372036854775808"},
     {"APPLICATION_PROPERTIES{'a' [723dcccccd] 'b' [823fd3333333333334] 'c' "
@@ -46,7 +46,7 @@ START_TEST(every_body_and_property_has_a_form_for_other_protocols)
     for (size_t i = 0; i < c.attribute_count; i++) {
         bytes_put_u8(&b, ' ');
         bytes_put_slice(&b, c.attributes[i].name);
-        bytes_put(&b, &"TNB"[c.attributes[i].type], 1);
+        bytes_put(&b, &"TNLB"[c.attributes[i].type], 1);
         bytes_put_slice(&b, c.attributes[i].value);
     }
     bytes_put_u8(&b, 0);

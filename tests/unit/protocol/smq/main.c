@@ -9,6 +9,7 @@ main(void)
     SRunner *runner = srunner_create(suite_clients());
     srunner_add_suite(runner, suite_signature());
     srunner_add_suite(runner, suite_message());
+    srunner_add_suite(runner, suite_properties());
     srunner_add_suite(runner, suite_queue());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);

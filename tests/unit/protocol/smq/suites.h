@@ -6,6 +6,7 @@
 
 Suite *suite_clients(void);
 Suite *suite_message(void);
+Suite *suite_properties(void);
 Suite *suite_queue(void);
 Suite *suite_signature(void);
 

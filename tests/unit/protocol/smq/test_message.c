@@ -37,6 +37,21 @@ START_TEST(send_preserves_body_delay_and_priority)
 }
 END_TEST
 
+START_TEST(priority_0_is_the_default_only_for_the_go_sdk)
+{
+    static const char xml[] =
+        "<Message><MessageBody>a</MessageBody><Priority>0</Priority></Message>";
+    struct rig r;
+    rig_init(&r);
+    struct api_request *api_request =
+        rig_request(&r, SEND, "User-Agent: aliyun-sdk-go/1.0.11(linux)\r\n", xml);
+    ck_assert_str_eq(rig_describe(api_request), "send q \"a\"");
+    rig_reply(&r, api_request);
+    ck_assert_str_eq(rig_error(&r, SEND, "", xml), "400 InvalidArgument");
+    rig_fini(&r);
+}
+END_TEST
+
 START_TEST(a_batch_is_answered_in_its_order)
 {
     struct rig r;
@@ -383,6 +398,7 @@ suite_message(void)
 {
     const TTest *const tests[] = {
         send_preserves_body_delay_and_priority,
+        priority_0_is_the_default_only_for_the_go_sdk,
         a_batch_is_answered_in_its_order,
         the_namespace_has_a_trailing_slash_only_in_requests,
         a_received_message_has_all_its_attributes,

@@ -120,6 +120,30 @@ START_TEST(queues_are_listed_in_pages)
 }
 END_TEST
 
+START_TEST(a_listing_with_metadata_describes_each_queue)
+{
+    struct rig r;
+    rig_init(&r);
+    struct api_request *api_request =
+        rig_request(&r, "GET /queues", "x-mns-with-meta: false\r\n", "");
+    ck_assert(!api_request->wants_metadata);
+    rig_reply(&r, api_request);
+    api_request = rig_request(&r, "GET /queues", "x-mns-with-meta: true\r\n", "");
+    ck_assert(api_request->wants_metadata);
+    bytes_put_text(&api_request->names, "\1x\1y");
+    api_request->listed_count = 2;
+    api_request->info = mem_calloc(2, sizeof *api_request->info);
+    api_request->info[0].delayed = 4;
+    api_request->info[1].created_ms = 7000;
+    rig_reply(&r, api_request);
+    ck_assert_ptr_nonnull(strstr(rig_body(&r),
+                                 "<DelayMessages>4</DelayMessages></Queue><Queue>"
+                                 "<QueueURL>http://localhost:8100/queues/y</QueueURL>"
+                                 "<QueueName>y</QueueName><CreateTime>7</CreateTime>"));
+    rig_fini(&r);
+}
+END_TEST
+
 START_TEST(invalid_names_paths_and_attributes_are_reported)
 {
     static const struct {
@@ -198,6 +222,7 @@ suite_queue(void)
         queue_attributes_are_returned,
         deleting_a_missing_queue_succeeds,
         queues_are_listed_in_pages,
+        a_listing_with_metadata_describes_each_queue,
         invalid_names_paths_and_attributes_are_reported,
         http_server_errors_use_the_smq_format,
     };

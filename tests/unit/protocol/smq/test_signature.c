@@ -147,6 +147,114 @@ START_TEST(access_key_permissions_are_enforced)
 }
 END_TEST
 
+/* The version 4 signatures below were computed with an independent implementation. They cover
+ * V4_TARGET and V4_HEADERS. */
+#define V4_TARGET  "/queues/q/messages?waitseconds=5&numOfMessages=2"
+#define V4_HEADERS "X-MNS-Version: 2015-06-06\r\nContent-Type: text/xml\r\n"
+#define V4_SCOPE   "/20261217/cn-hangzhou/mns/aliyun_v4_request"
+#define V4_SIGNATURE                                                                   \
+    ",Signature=4ec5e0e4c4bfd880cd22f9bda4791880ba80d2afd1c20287e6dfc33e387ba77e"
+#define V4_VALID "MNS4-HMAC-SHA256 Credential=id1" V4_SCOPE V4_SIGNATURE
+
+/* Sends a GET request and checks its error code. A code of NULL expects the request to be accepted. */
+static void
+check_v4(struct rig *r,
+         const char *target,
+         const char *headers,
+         const char *authorization,
+         const char *code)
+{
+    char text[1000];
+    snprintf(text, sizeof text,
+             "GET %s HTTP/1.1\r\n" HOST DATE "%sAuthorization: %s\r\n\r\n", target,
+             headers, authorization);
+    rig_send(r, text);
+    struct api_request *api_request = rig_pop_request(r);
+    ck_assert_msg((api_request != NULL) == (code == NULL), "%s", text);
+    if (api_request != NULL)
+        rig_reply(r, api_request);
+    else
+        ck_assert_msg(strstr(rig_body(r), code) != NULL, "%s%s", text, rig_body(r));
+}
+
+START_TEST(version_4_covers_the_canonical_target_and_the_headers)
+{
+    static const char wrong[] = "SignatureDoesNotMatch";
+    struct rig r;
+    rig_init(&r);
+    check_v4(&r, V4_TARGET, V4_HEADERS, V4_VALID, NULL);
+    check_v4(&r, "/queues/%71/messages?NUMOFMESSAGES=%32&waitSeconds=5",
+             V4_HEADERS "Accept: */*\r\n", V4_VALID, NULL);
+    check_v4(&r, "/queues/p/messages?waitseconds=5&numOfMessages=2", V4_HEADERS,
+             V4_VALID, wrong);
+    check_v4(&r, V4_TARGET "0", V4_HEADERS, V4_VALID, wrong);
+    check_v4(&r, V4_TARGET "%", V4_HEADERS, V4_VALID, wrong);
+    check_v4(&r, V4_TARGET "&a&b&c&d&e&f&g&h&i&j&k&l&m&n&o&p", V4_HEADERS, V4_VALID,
+             wrong);
+    check_v4(&r, V4_TARGET, V4_HEADERS "x-mns-other: 1\r\n", V4_VALID, wrong);
+    check_v4(&r, V4_TARGET, V4_HEADERS "Content-MD5: x\r\n", V4_VALID, wrong);
+    r.io.wall_ms += 16 * 60 * 1000;
+    check_v4(&r, V4_TARGET, V4_HEADERS, V4_VALID, "TimeExpired");
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(version_4_checks_the_credential)
+{
+    static const struct {
+        const char *authorization;
+        const char *code;
+    } cases[] = {
+        {"APSARA-MNS4-HMAC-SHA256 "
+         "Credential=id1/20261217/r/mns/apsara_v4_request,Signature="
+         "94a9f92026c4d8956bfafbb287bb0486ac85b012ee1ea2b794f939443087084e",
+         NULL},
+        /* The signature is correct for the scope, but the scope is for the day before. */
+        {"MNS4-HMAC-SHA256 "
+         "Credential=id1/20261216/cn-hangzhou/mns/aliyun_v4_request,Signature="
+         "78898fbed47b6eb9b6419597cc76892624175241752a16f382724f55f27bdb0b",
+         "SignatureDoesNotMatch"},
+        {V4_VALID "0", "SignatureDoesNotMatch"},
+        {"MNS4-HMAC-SHA256 Credential=reader" V4_SCOPE V4_SIGNATURE,
+         "SignatureDoesNotMatch"},
+        {"MNS4-HMAC-SHA256 Credential=id2" V4_SCOPE V4_SIGNATURE, "InvalidAccessKeyId"},
+        /* The previous secret is accepted, but this key may not receive from the queue. */
+        {"MNS4-HMAC-SHA256 Credential=reader" V4_SCOPE ",Signature="
+         "4733c9622c9422f70087464c55a0046c18ae4b62adcf885f9299f896bc438388",
+         "AccessDenied"},
+        {"MNS4-HMAC-SHA256", "InvalidAuthorizationHeader"},
+        {"MNS4-HMAC-SHA256 Credential=id1" V4_SCOPE, "InvalidAuthorizationHeader"},
+        {"MNS4-HMAC-SHA256 Credential=id1" V4_SIGNATURE, "InvalidAuthorizationHeader"},
+        {"MNS4-HMAC-SHA256 Credential=id1" V4_SCOPE "/" V4_SIGNATURE,
+         "InvalidAuthorizationHeader"},
+        {"MNS4-HMAC-SHA256 "
+         "Credential=id1/20261217/r/oss/aliyun_v4_request" V4_SIGNATURE,
+         "InvalidAuthorizationHeader"},
+    };
+    struct rig r;
+    rig_init(&r);
+    for (size_t i = 0; i < COUNT_OF(cases); i++)
+        check_v4(&r, V4_TARGET, V4_HEADERS, cases[i].authorization, cases[i].code);
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(version_4_accepts_a_secret_of_the_maximum_length)
+{
+    struct rig r;
+    rig_init(&r);
+    struct access_key *key = &r.keys->keys[0];
+    ck_assert_mem_eq(key->id, "id1", 3);
+    key->secret_size[0] = ACCESS_SECRET_BYTES;
+    memset(key->secret[0], 'x', ACCESS_SECRET_BYTES);
+    check_v4(&r, V4_TARGET, V4_HEADERS,
+             "MNS4-HMAC-SHA256 Credential=id1" V4_SCOPE ",Signature="
+             "d5e80559d5e1c1e9405f234e4679d2a8120c17211054105ace9f2b35030765dc",
+             NULL);
+    rig_fini(&r);
+}
+END_TEST
+
 Suite *
 suite_signature(void)
 {
@@ -156,6 +264,9 @@ suite_signature(void)
         authentication_errors_are_reported_in_order,
         a_digest_of_the_body_is_compared,
         access_key_permissions_are_enforced,
+        version_4_covers_the_canonical_target_and_the_headers,
+        version_4_checks_the_credential,
+        version_4_accepts_a_secret_of_the_maximum_length,
     };
     return suite_of("signature", tests, COUNT_OF(tests));
 }
