@@ -30,6 +30,7 @@ export class Fixture {
         AWS_CONFIG_FILE: "/dev/null", AWS_SHARED_CREDENTIALS_FILE: "/dev/null", AWS_EC2_METADATA_DISABLED: "true",
         AWS_ENDPOINT_URL: this.node.sqs, AWS_REGION: "us-east-1", AWS_DEFAULT_REGION: "us-east-1",
         AWS_ACCESS_KEY_ID: key.id, AWS_SECRET_ACCESS_KEY: key.secret,
+        SMQ_ENDPOINT: this.node.sqs, ALIBABA_CLOUD_ACCESS_KEY_ID: key.id, ALIBABA_CLOUD_ACCESS_KEY_SECRET: key.secret,
       };
     });
     after(() => this.cluster?.down());
