@@ -280,8 +280,8 @@ free_requests(struct api_request *decoded, struct api_request *original)
 
 START_TEST(api_results_round_trip)
 {
-    static const struct api_result sent[] = {{FAILURE_BODY_SIZE, {{1}}, 2, 3, 0},
-                                             {0, {{4}}, 5, 6, 0}};
+    static const struct api_result sent[] = {{FAILURE_BODY_SIZE, {{1}}, 2, 3, 0, 0},
+                                             {0, {{4}}, 5, 6, 0, 0}};
     static const struct api_result settled[] = {{.code = FAILURE_GONE},
                                                 {.until_ms = 7, .lease = 8}};
     enum api_operation operation = _i == 0   ? API_SEND
@@ -400,6 +400,7 @@ delivery_of(bool is_presettled)
          true,
          true,
          is_presettled,
+         true,
          body,
          fields,
          25,
@@ -417,7 +418,7 @@ expect_delivery(struct dead_delivery sample)
     ck_assert_uint_eq(decoded->rpc.seq, original->rpc.seq);
     ck_assert(decoded->has_id && uuid_compare(&decoded->id, &id) == 0);
     ck_assert(decoded->is_presettled == original->is_presettled &&
-              decoded->deliveries == 25);
+              decoded->was_acquired && decoded->deliveries == 25);
     ck_assert_uint_eq(decoded->charge_bytes, original->charge_bytes);
     ck_assert_mem_eq(&decoded->fields, &original->fields, sizeof fields);
     ck_assert(slice_equal(blob_slice(decoded->body), blob_slice(body)));
