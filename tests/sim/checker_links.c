@@ -183,10 +183,13 @@ links_finish(struct sim *s, const struct state *state)
     check_link_released(s, state, 0);
     for (unsigned long long number = 1; number <= s->linked_count; number++) {
         const struct linked *m = links_message(s, number);
-        bool is_there = sim_find_message(q, &m->id) != NULL;
+        const struct message *found = sim_find_message(q, &m->id);
+        bool is_there = found != NULL;
+        bool is_dead_letter =
+            is_there && m->is_rejected && found->state == MESSAGE_DEAD;
         if (m->is_confirmed && !m->may_be_gone && !is_there && !links_may_presettle(s))
             sim_violation(s, "no-loss: l%llu is lost", number);
-        if (m->is_gone && is_there && !m->has_duplicate)
+        if (m->is_gone && is_there && !is_dead_letter && !m->has_duplicate)
             sim_violation(s, "stays-deleted: l%llu was settled but still exists",
                           number);
     }

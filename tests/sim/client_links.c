@@ -77,6 +77,7 @@ settle(struct sim *s,
         r->settle.reason = reason_new(slice_of("no stock", sim_range(s, 0, 8)));
     m->may_be_gone =
         m->may_be_gone || outcome == OUTCOME_ACK || outcome == OUTCOME_REJECT;
+    m->is_rejected = m->is_rejected || outcome == OUTCOME_REJECT;
     if (m->consumer == c->conn->number)
         m->consumer = 0;
     client_send(s, c, r);

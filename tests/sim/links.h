@@ -46,6 +46,7 @@ struct linked {
      * a time to live. */
     bool may_be_gone;
     bool is_gone;
+    bool is_rejected; /* If set, the message may remain as a dead letter. */
     /* True if the message was legitimately stored twice, so a delivery may be of either
      * copy. */
     bool has_duplicate;

@@ -109,7 +109,16 @@ expect_body(struct publish_fields *original, struct publish_fields *decoded)
 START_TEST(a_login_round_trips)
 {
     static const struct login_fields sample = {
-        .link = {4, "name", ACTOR, 7, 8, true, true, {ACCESS_ANY, true, true, true}},
+        .link = {4,
+                 "name",
+                 ACTOR,
+                 7,
+                 8,
+                 true,
+                 true,
+                 true,
+                 9,
+                 {ACCESS_ANY, true, true, true}},
         .identity = {VIA_COUNT - 1, "[::1]:2", "name", "library/1", "key"},
         .queue = UINT32_MAX,
         .source = {6, 1, 2, 3, 4, 5, 6, 7, 8},
@@ -353,6 +362,7 @@ START_TEST(a_reattach_round_trips)
                                                  true,
                                                  true,
                                                  true,
+                                                 true,
                                                  30,
                                                  2,
                                                  ID(5),
@@ -381,10 +391,10 @@ END_TEST
 START_TEST(a_signal_round_trips)
 {
     struct signal signal = {
-        {.conn = CONN, .kind = (enum rpc_kind)_i}, 1, UINT64_MAX, true, true};
+        {.conn = CONN, .kind = (enum rpc_kind)_i}, 1, UINT64_MAX, true, true, true};
     struct signal *decoded = round_trip(&signal.rpc);
     ck_assert(decoded->frames_sent == 1 && decoded->bytes_sent == UINT64_MAX);
-    ck_assert(decoded->is_timed_out && decoded->is_orderly);
+    ck_assert(decoded->is_timed_out && decoded->is_orderly && decoded->is_node_loss);
     rpc_free(&decoded->rpc);
 }
 END_TEST
