@@ -226,6 +226,8 @@ test("a failover preserves dedup ids, delays and other links, and requeues the f
   for (const body of ["done", "held"]) await old.sender.send(once(body));
   await old.receiver.settle((await old.receiver.drain())[0]);
   await old.sender.send({ body: "delayed", message_annotations: { "x-opt-delivery-delay": 3600000 } });
+  // The loss of the node must not use up the only attempt of the message "held".
+  ctl("queue", "set", "failover", "max-deliveries=1");
   await cluster.command("kill", String(nodes.leader.id));
   await old.connection.ended();
   await findLeader(nodes.leader.id);

@@ -360,7 +360,7 @@ START_TEST(a_reattach_round_trips)
                                                  QUEUE_COPY,
                                                  true,
                                                  true,
-                                                 true,
+                                                 9,
                                                  true,
                                                  true,
                                                  30,
