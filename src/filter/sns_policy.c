@@ -117,7 +117,9 @@ expect_end(struct compiler *c)
 static bool
 has_space(struct compiler *c)
 {
-    return builder_count(c->b) <= FORM_NODES || FAIL(c, "Filter policy is too complex");
+    return builder_count(c->b) <= FORM_NODES ||
+           FAIL(c, "The policy is too complex, because it has too many conditions or "
+                   "combinations of values");
 }
 
 /* --- Conditions --- */
@@ -164,9 +166,11 @@ compile_wildcard(struct compiler *c, struct slice pattern)
         uint8_t next = i + 1 < pattern.size ? pattern.data[i + 1] : 0;
         if (pattern.data[i] == '*') {
             if (next == '*')
-                return FAIL(c, "Consecutive wildcard characters at pos %zu", i + 1);
+                return FAIL(
+                    c, "The wildcard pattern has a second * in a row at position %zu",
+                    i + 1);
             if (++count > WILDCARDS_MAX)
-                return FAIL(c, "A wildcard pattern can not have more than %d wildcards",
+                return FAIL(c, "A wildcard pattern may contain at most %d wildcards",
                             WILDCARDS_MAX);
             builder_node(c->b, node)->op = OP_WILDCARD;
             end_part(c);
@@ -175,7 +179,10 @@ compile_wildcard(struct compiler *c, struct slice pattern)
         } else if (next == '*' || next == '\\') {
             bytes_put_u8(&c->part, pattern.data[++i]);
         } else {
-            return FAIL(c, "Invalid escape character at pos %zu", i + 1);
+            return FAIL(c,
+                        "The backslash at position %zu of the wildcard pattern must "
+                        "precede * or a backslash",
+                        i + 1);
         }
     }
     end_part(c);
@@ -199,7 +206,7 @@ static bool
 compile_text_operator(struct compiler *c, int index, const struct json_item *operand)
 {
     if (operand->type != JSON_STRING)
-        return FAIL(c, "%s match pattern must be a string", text_operators[index].name);
+        return FAIL(c, "The operator %s takes a string", text_operators[index].name);
     if (text_operators[index].op == OP_WILDCARD)
         return compile_wildcard(c, unescape(c, operand->raw));
     builder_add_text(c->b, text_operators[index].op, unescape(c, operand->raw));
@@ -214,17 +221,16 @@ compile_excluded_list(struct compiler *c)
     enum json_type type = JSON_NULL;
     while (json_walk_next(&c->walk, &item)) {
         if (item.type != JSON_STRING && item.type != JSON_NUMBER)
-            return FAIL(
-                c, "Inside anything but list, start|null|boolean is not supported.");
+            return FAIL(c,
+                        "The list of anything-but may contain only strings or numbers");
         if (type != JSON_NULL && item.type != type)
-            return FAIL(c, "Inside anything but list, either all values are number or "
-                           "string, mixed type is not supported");
+            return FAIL(c, "The list of anything-but must not mix strings and numbers");
         type = item.type;
         add_literal(c, &item);
         if (!has_space(c))
             return false;
     }
-    return type != JSON_NULL || FAIL(c, "Empty arrays are not allowed");
+    return type != JSON_NULL || FAIL(c, "A list must have at least one element");
 }
 
 /* Compiles the object in {"anything-but": {...}}. Its operator can have one string or a
@@ -234,21 +240,22 @@ compile_excluded_pattern(struct compiler *c)
 {
     struct json_item item;
     if (!json_walk_next(&c->walk, &item))
-        return FAIL(c, "Anything-But expression name not found");
+        return FAIL(c, "The object after anything-but must name an operator");
     int index = find_text_operator(c, item.key);
     if (index < 0)
-        return FAIL(c, "Unsupported anything-but pattern: %.*s", QUOTE(item.key));
+        return FAIL(c, "The operator %.*s cannot be used inside anything-but",
+                    QUOTE(item.key));
     enum op op = text_operators[index].op;
     bool is_list = item.type == JSON_ARRAY;
     if (is_list && !json_walk_next(&c->walk, &item))
-        return FAIL(c, "Empty arrays are not allowed");
+        return FAIL(c, "A list must have at least one element");
     do {
         if (!compile_text_operator(c, index, &item) || !has_space(c))
             return false;
         if (item.raw.size == 0 && (op == OP_PREFIX || op == OP_SUFFIX))
-            return FAIL(c, "Null prefix/suffix not allowed");
+            return FAIL(c, "A prefix or suffix inside anything-but must not be empty");
     } while (is_list && json_walk_next(&c->walk, &item));
-    return expect_end(c) || FAIL(c, "Only one key allowed in match expression");
+    return expect_end(c) || FAIL(c, "A condition may have only one operator");
 }
 
 static bool
@@ -263,8 +270,8 @@ compile_anything_but(struct compiler *c, const struct json_item *operand)
     else if (operand->type == JSON_STRING || operand->type == JSON_NUMBER)
         add_literal(c, operand);
     else
-        return FAIL(c, "Value of anything-but must be an array or single string/number "
-                       "value.");
+        return FAIL(c, "The operator anything-but takes a string, a number, a list or "
+                       "another operator");
     builder_close(c->b, node);
     c->key_cost.points++;
     return is_valid;
@@ -288,7 +295,7 @@ compile_bound(struct compiler *c, enum op op, struct slice name, double *ret_bou
     if (op == OP_EQUAL)
         name = slice_from_text("equals");
     if (!json_walk_next(&c->walk, &item) || item.type != JSON_NUMBER)
-        return FAIL(c, "Value of %.*s must be numeric", QUOTE(name));
+        return FAIL(c, "The comparison %.*s must be followed by a number", QUOTE(name));
     *ret_bound = add_number(c, op, item.raw);
     return true;
 }
@@ -299,15 +306,20 @@ compile_upper_bound(struct compiler *c, const struct json_item *item, double bot
 {
     double top = 0;
     if (item->type != JSON_STRING)
-        return FAIL(c, "Bad value in numeric range: %.*s", QUOTE(token_of(item)));
+        return FAIL(c,
+                    "The lower bound of numeric must be followed by < or <=, not by "
+                    "the value %.*s",
+                    QUOTE(token_of(item)));
     enum op op = find_comparison(c, item->raw);
     if (op != OP_LESS && op != OP_LESS_OR_EQUAL)
-        return FAIL(c, "Bad numeric range operator: %.*s", QUOTE(item->raw));
+        return FAIL(c, "The second comparison of numeric must be < or <=, not %.*s",
+                    QUOTE(item->raw));
     if (!compile_bound(c, op, item->raw, &top))
         return false;
     if (!expect_end(c))
-        return FAIL(c, "Too many terms in numeric range expression");
-    return bottom < top || FAIL(c, "Bottom must be less than top");
+        return FAIL(c, "The list of numeric must end after the upper bound");
+    return bottom < top ||
+           FAIL(c, "The lower bound of numeric must be below its upper bound");
 }
 
 static bool
@@ -316,20 +328,25 @@ compile_numeric(struct compiler *c, const struct json_item *operand)
     struct json_item item;
     double bound = 0;
     if (operand->type != JSON_ARRAY)
-        return FAIL(c, "Value of numeric must be an array.");
+        return FAIL(c, "The operator numeric takes a list");
     if (!json_walk_next(&c->walk, &item))
-        return FAIL(c, "Invalid member in numeric match: ]");
+        return FAIL(c, "The list of numeric must not be empty");
     if (item.type != JSON_STRING)
-        return FAIL(c, "Invalid member in numeric match: %.*s", QUOTE(token_of(&item)));
+        return FAIL(c,
+                    "The list of numeric must begin with a comparison, not with %.*s",
+                    QUOTE(token_of(&item)));
     enum op op = find_comparison(c, item.raw);
     if (op == OP_AND)
-        return FAIL(c, "Unrecognized numeric range operator: %.*s", QUOTE(item.raw));
+        return FAIL(
+            c, "The comparison %.*s is not one of =, <, <=, > and >=", QUOTE(item.raw));
     size_t node = builder_add(c->b, OP_AND);
     if (!compile_bound(c, op, item.raw, &bound))
         return false;
     if (json_walk_next(&c->walk, &item)) {
         if (op != OP_GREATER && op != OP_GREATER_OR_EQUAL)
-            return FAIL(c, "Too many elements in numeric expression");
+            return FAIL(
+                c,
+                "Only a lower bound of numeric may be followed by a second comparison");
         if (!compile_upper_bound(c, &item, bound))
             return false;
     }
@@ -341,29 +358,30 @@ static bool
 compile_cidr(struct compiler *c, const struct json_item *operand)
 {
     if (operand->type != JSON_STRING) /* SNS names the wrong operator in this text. */
-        return FAIL(c, "prefix match pattern must be a string");
+        return FAIL(c, "The operator cidr takes a string");
     struct slice text = unescape(c, operand->raw);
     const uint8_t *slash = memchr(text.data, '/', text.size);
     if (slash == NULL || memrchr(text.data, '/', text.size) != slash)
-        return FAIL(c, "Malformed CIDR, one '/' required");
+        return FAIL(c,
+                    "The operator cidr takes ADDRESS/LENGTH, with exactly one slash");
     struct slice host = slice_of(text.data, (size_t)(slash - text.data));
     int64_t bits;
     if (json_plain_integer(slice_of(slash + 1, text.size - host.size - 1), &bits) !=
         ST_OK)
-        return FAIL(c, "Malformed CIDR, mask bits must be an integer");
+        return FAIL(c, "The prefix length of cidr is not an integer");
     if (bits < 0)
-        return FAIL(c, "Malformed CIDR, mask bits must not be negative");
+        return FAIL(c, "The prefix length of cidr is negative");
     struct scalar_address address = scalar_parse_address(host);
     if (address.size == 0) {
         bytes_clear(&c->part);
         json_escape(&c->part, utf8_prefix(host, QUOTE_BYTES));
         bytes_put_u8(&c->part, 0); /* Ensures that the buffer is allocated. */
-        return FAIL(c, "Nonstandard IP address: %.*s",
+        return FAIL(c, "The address '%.*s' is neither IPv4 nor IPv6",
                     QUOTE(slice_of(c->part.data, c->part.size - 1)));
     }
     if (bits > 8 * address.size)
-        return FAIL(c, "IPv%d mask bits must be at most %d", address.size == 4 ? 4 : 6,
-                    8 * address.size);
+        return FAIL(c, "The prefix length of an IPv%d address cannot exceed %d",
+                    address.size == 4 ? 4 : 6, 8 * address.size);
     size_t node =
         builder_add_text(c->b, OP_NETWORK, slice_of(address.bytes, address.size));
     builder_node(c->b, node)->prefix_bits = (uint8_t)bits;
@@ -378,7 +396,7 @@ compile_exists(struct compiler *c, const struct json_item *operand, size_t field
         return true;
     }
     if (operand->type != JSON_TRUE)
-        return FAIL(c, "exists match pattern must be either true or false.");
+        return FAIL(c, "The operator exists takes true or false");
     /* SNS documents that the value must be neither null nor empty. */
     size_t node = builder_add(c->b, OP_NOR);
     builder_add(c->b, OP_IS_NULL);
@@ -395,7 +413,7 @@ compile_operator(struct compiler *c, size_t field)
     struct json_item item;
     bool is_valid;
     if (!json_walk_next(&c->walk, &item))
-        return FAIL(c, "Match expression name not found");
+        return FAIL(c, "An object in a list of conditions must name an operator");
     int index = find_text_operator(c, item.key);
     if (index >= 0)
         is_valid = compile_text_operator(c, index, &item);
@@ -408,9 +426,9 @@ compile_operator(struct compiler *c, size_t field)
     else if (is_word(c, item.key, "cidr"))
         is_valid = compile_cidr(c, &item);
     else
-        return FAIL(c, "Unrecognized match type %.*s", QUOTE(item.key));
+        return FAIL(c, "The operator %.*s is unknown", QUOTE(item.key));
     return is_valid &&
-           (expect_end(c) || FAIL(c, "Only one key allowed in match expression"));
+           (expect_end(c) || FAIL(c, "A condition may have only one operator"));
 }
 
 /* --- Keys --- */
@@ -423,16 +441,14 @@ compile_conditions(struct compiler *c, unsigned depth, struct cost *ret_cost)
     struct json_item item;
     uint64_t count = 0;
     if (depth > 1 && c->source == SOURCE_ATTRIBUTES)
-        return builder_fail(c->b,
-                            "Filter policy scope MessageAttributes does not support "
-                            "nested filter policy");
+        return builder_fail(c->b, "Nested keys require the scope MessageBody");
     size_t field =
         builder_add_field(c->b, c->source, slice_of(c->path.data, c->path.size));
     c->key_cost = (struct wildcard_cost){0};
     for (; json_walk_next(&c->walk, &item); count++) {
         uint64_t points = c->key_cost.points;
         if (item.type == JSON_ARRAY)
-            return FAIL(c, "Match value must be String, number, true, false, or null");
+            return FAIL(c, "A list of conditions cannot contain another list");
         if (item.type != JSON_OBJECT)
             add_literal(c, &item);
         else if (!compile_operator(c, field))
@@ -442,7 +458,7 @@ compile_conditions(struct compiler *c, unsigned depth, struct cost *ret_cost)
         c->key_cost.patterns += c->key_cost.points > points;
     }
     if (count == 0)
-        return FAIL(c, "Empty arrays are not allowed");
+        return FAIL(c, "A list must have at least one element");
     builder_close(c->b, field);
     if (c->key_cost.has_wildcard)
         c->wildcard_points += c->key_cost.points * c->key_cost.patterns;
@@ -486,7 +502,8 @@ static bool
 compile_object(struct compiler *c, unsigned depth, struct cost *ret_cost)
 {
     return compile_members(c, depth, ret_cost) &&
-           (ret_cost->keys > 0 || FAIL(c, "Empty objects are not allowed"));
+           (ret_cost->keys > 0 ||
+            FAIL(c, "A nested object must have at least one key"));
 }
 
 static bool
@@ -515,7 +532,10 @@ compile_member(struct compiler *c,
                struct cost *ret_cost)
 {
     if (!is_container(member))
-        return FAIL(c, "\"%.*s\" must be an object or an array", QUOTE(member->key));
+        return FAIL(
+            c,
+            "The key \"%.*s\" needs a list of conditions or nested keys as its value",
+            QUOTE(member->key));
     if (member->type == JSON_ARRAY && is_word(c, member->key, "$or") &&
         has_alternatives(c))
         return compile_alternatives(c, depth, ret_cost);
@@ -560,21 +580,20 @@ open_policy(struct compiler *c, struct slice text)
 {
     struct json_item item = {.type = JSON_NULL};
     if (text.size > FILTER_TEXT_BYTES)
-        return FAIL(c, "Filter policy has %zu bytes, but can not have more than %u",
-                    text.size, FILTER_TEXT_BYTES);
+        return FAIL(c, "The policy has %zu bytes, but the limit is %u", text.size,
+                    FILTER_TEXT_BYTES);
     if (!utf8_is_valid(text))
-        return FAIL(c, "failed to parse JSON. The text is not valid UTF-8");
+        return FAIL(c, "The policy is not valid UTF-8");
     json_walk_begin(&c->walk, text);
     bool has_value = json_walk_next(&c->walk, &item);
     struct json_walk rest = c->walk;
     if (has_value && is_container(&item))
         json_walk_skip(&rest);
     if (json_walk_is_done(&rest))
-        return item.type == JSON_OBJECT || FAIL(c, "Filter is not an object");
+        return item.type == JSON_OBJECT || FAIL(c, "The policy must be a JSON object");
     if (rest.depth == JSON_DEPTH_MAX)
-        return FAIL(c, "Filter policy can not have more than %d levels of nesting",
-                    JSON_DEPTH_MAX);
-    return FAIL(c, "failed to parse JSON. The syntax is invalid after %zu bytes",
+        return FAIL(c, "The policy has more than %d levels of nesting", JSON_DEPTH_MAX);
+    return FAIL(c, "The policy has a JSON syntax error after %zu bytes",
                 text.size - (size_t)(rest.end - rest.at));
 }
 
@@ -585,13 +604,14 @@ compile_policy(struct compiler *c, struct slice text)
     if (!open_policy(c, text) || !compile_members(c, 1, &cost))
         return false;
     if (cost.keys > KEYS_MAX)
-        return FAIL(c, "Filter policy can not have more than %d keys", KEYS_MAX);
+        return FAIL(c, "The policy has more than %d keys", KEYS_MAX);
     if (cost.combinations > COMBINATIONS_MAX)
-        return FAIL(c, "Filter policy is too complex");
+        return FAIL(c, "The policy is too complex, because it has too many conditions "
+                       "or combinations of values");
     if (c->wildcard_points > WILDCARD_POINTS_MAX)
         return FAIL(c,
-                    "Filter policy is too complex: its wildcards have %llu points, but "
-                    "can not have more than %d",
+                    "The policy is too complex, because its wildcards have %llu points "
+                    "and the limit is %d",
                     (unsigned long long)c->wildcard_points, WILDCARD_POINTS_MAX);
     return true;
 }

@@ -152,7 +152,7 @@ test("changes to a subscription apply to later messages, and survive a failover"
   await refused("404 NotFound", /Topic/, "Subscribe", { ...subscription("missing", "changing"), Protocol: "email" });
   const policy = '{"a": {"b": [1]}}';
   const arn = await subscribe("changing", "changing", { RawMessageDelivery: "true" });
-  await refused("400 InvalidParameter", /nested/, ...change(arn, "FilterPolicy", policy));
+  await refused("400 InvalidParameter", /Nested keys/, ...change(arn, "FilterPolicy", policy));
   await sns(...change(arn, "FilterPolicyScope", "MessageBody"));
   await sns(...change(arn, "FilterPolicy", policy));
   await refused("400 InvalidParameter", /nested/, ...change(arn, "FilterPolicyScope", "MessageAttributes"));
@@ -203,7 +203,7 @@ test("MaximumMessageSize limits a message and the sum of a batch", async () => {
   const TopicArn = await createTopic("small", { MaximumMessageSize: "1024" });
   await publish("small", "x".repeat(1016), strings({ a: "b" }));
   await refused("400 InvalidParameter", /too long/, "Publish", { TopicArn, Message: "x".repeat(1017), ...strings({ a: "b" }) });
-  await refused("400 BatchRequestTooLong", /limit/, "PublishBatch", { TopicArn, ...batch([{ Message: "x".repeat(512) }, { Message: "x".repeat(513) }]) });
+  await refused("400 BatchRequestTooLong", /total size/, "PublishBatch", { TopicArn, ...batch([{ Message: "x".repeat(512) }, { Message: "x".repeat(513) }]) });
   assert.equal((await t.json("topic show small")).published, 1);
 });
 

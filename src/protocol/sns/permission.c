@@ -59,7 +59,9 @@ check_action(struct sns_exchange *e, struct slice action)
         if (sns_is_text(action, policy_actions[i]))
             return true;
     return sns_is_text(action, "*") ||
-           sns_fail(e, SNS_PARAMETER, "Policy statement action out of service scope!");
+           sns_fail(e, SNS_PARAMETER,
+                    "ActionName Reason: The list contains an action that a topic "
+                    "policy cannot grant");
 }
 
 /* A list parameter of AddPermission, and the text around each of its elements in a statement. */
@@ -168,7 +170,9 @@ bool
 sns_permission_respond(struct sns_exchange *e, const struct api_request *request)
 {
     if (request->code == FAILURE_STATEMENT_EXISTS)
-        return sns_fail(e, SNS_PARAMETER, "Statement already exists");
+        return sns_fail(
+            e, SNS_PARAMETER,
+            "Label Reason: The policy already has a statement with this label");
     return request->code == 0 || request->code == FAILURE_NO_STATEMENT ||
            sns_fail_code(e, request->code);
 }

@@ -20,7 +20,7 @@
 #define ATTRIBUTE_LIST  "MessageAttributes.entry."
 #define LIST_NAME_BYTES 96
 #define BATCH_SIZE_TEXT                                                                \
-    "The length of all the messages put together is more than the limit, which is "    \
+    "The total size of the batch exceeds "                                             \
     "the topic's MaximumMessageSize."
 #define MESSAGE_SIZE_TEXT                                                              \
     "Message too long. The message and its attributes must not exceed the topic's "    \
@@ -104,15 +104,16 @@ check_entry(struct sns_exchange *e, const struct slice *fields)
                         "Subject Reason: The value must not be empty. %s",
                         SNS_LINE_RULE);
     if (fields[FIELD_MESSAGE].size == 0)
-        return sns_fail(e, SNS_PARAMETER, "Empty message");
-    if (name_is_fifo(e->topic) && fields[FIELD_GROUP].size == 0)
         return sns_fail(e, SNS_PARAMETER,
-                        "The MessageGroupId parameter is required for FIFO topics");
-    if (!name_is_fifo(e->topic) && fields[FIELD_DEDUP].data != NULL)
+                        "Message Reason: The message must not be empty");
+    if (name_is_fifo(e->topic) && fields[FIELD_GROUP].size == 0)
         return sns_fail(
             e, SNS_PARAMETER,
-            "MessageDeduplicationId Reason: The request includes "
-            "MessageDeduplicationId parameter that is not valid for this topic type");
+            "MessageGroupId Reason: Every message to a FIFO topic needs a group id");
+    if (!name_is_fifo(e->topic) && fields[FIELD_DEDUP].data != NULL)
+        return sns_fail(e, SNS_PARAMETER,
+                        "MessageDeduplicationId Reason: Only a FIFO topic accepts a "
+                        "deduplication id");
     return check_id(e, "MessageGroupId", fields[FIELD_GROUP]) &&
            check_id(e, "MessageDeduplicationId", fields[FIELD_DEDUP]);
 }
@@ -141,11 +142,13 @@ select_message(struct sns_exchange *e, struct slice *body)
     if (!is_object || !json_walk_is_done(&walk) ||
         json_unescape(for_queues.data != NULL ? for_queues : for_all, text) != ST_OK)
         return sns_fail(e, SNS_PARAMETER,
-                        "Message Structure - JSON message body failed to parse");
+                        "Message Reason: If MessageStructure is json, the message must "
+                        "be a JSON object");
     *body = sns_contents(text);
     return for_all.data != NULL ||
            sns_fail(e, SNS_PARAMETER,
-                    "Message Structure - No default entry in JSON message body");
+                    "Message Reason: If MessageStructure is json, the message needs a "
+                    "text member named default");
 }
 
 /* Returns the value of the named attribute if it is a valid label (queue/envelope.h), and otherwise
@@ -203,10 +206,9 @@ fail_publish(struct sns_exchange *e, uint16_t code, bool is_batch)
         return is_batch ? sns_fail(e, SNS_BATCH_SIZE, BATCH_SIZE_TEXT)
                         : sns_fail(e, SNS_PARAMETER, MESSAGE_SIZE_TEXT);
     if (code == FAILURE_NO_DEDUP)
-        return sns_fail(
-            e, SNS_PARAMETER,
-            "The topic should either have ContentBasedDeduplication enabled or "
-            "MessageDeduplicationId provided explicitly");
+        return sns_fail(e, SNS_PARAMETER,
+                        "MessageDeduplicationId Reason: A message to a FIFO topic "
+                        "needs this id unless the topic has ContentBasedDeduplication");
     return sns_fail_code(e, code);
 }
 
@@ -271,11 +273,9 @@ static bool
 check_batch(struct sns_exchange *e, const struct row *entries, size_t count)
 {
     if (count == 0)
-        return sns_fail(e, SNS_EMPTY_BATCH,
-                        "The batch request doesn't contain any entries.");
+        return sns_fail(e, SNS_EMPTY_BATCH, "The batch has no entries.");
     if (count > SQS_ENTRIES)
-        return sns_fail(e, SNS_BATCH_COUNT,
-                        "The batch request contains more entries than permissible.");
+        return sns_fail(e, SNS_BATCH_COUNT, "A batch may have at most 10 entries.");
     for (size_t i = 0; i < count; i++) {
         struct slice id = entries[i].fields[FIELD_ID];
         if (!sqs_is_identifier(id))
@@ -286,9 +286,8 @@ check_batch(struct sns_exchange *e, const struct row *entries, size_t count)
                 QUOTED(id));
         for (size_t j = 0; j < i; j++)
             if (slice_equal(id, entries[j].fields[FIELD_ID]))
-                return sns_fail(
-                    e, SNS_BATCH_IDS,
-                    "Two or more batch entries in the request have the same Id.");
+                return sns_fail(e, SNS_BATCH_IDS,
+                                "Each entry of a batch needs a distinct Id.");
     }
     return true;
 }

@@ -55,13 +55,14 @@ read_arn(struct sns_exchange *e, const char *parameter, struct arn *ret_arn)
     struct slice text = params_get(e->params, parameter), part;
     unsigned count = 1;
     if (text.data == NULL)
-        return sns_fail(e, SNS_PARAMETER, "%s Reason: no value for required parameter",
-                        parameter);
+        return sns_fail(e, SNS_PARAMETER,
+                        "%s Reason: The parameter is missing or empty", parameter);
     for (struct slice rest = text; count < ARN_PARTS && next_part(&rest, &part);)
         count++;
     if (count < ARN_PARTS)
         return sns_fail(e, SNS_PARAMETER,
-                        "%s Reason: An ARN must have at least 6 elements, not %u",
+                        "%s Reason: An ARN has six fields that are separated by "
+                        "colons, but the value has %u",
                         parameter, count);
     if (!arn_parse(text, ret_arn) || !sns_is_text(ret_arn->service, "sns"))
         return sns_fail(e, SNS_PARAMETER, "%s Reason: '%.*s' is not an ARN of SNS",

@@ -37,12 +37,11 @@ parse_redrive_policy(struct slice text, struct bytes *buffer, struct slice *ret_
     const struct json_member *arn = json_find(&policy, "deadLetterTargetArn");
     const char *reason = NULL;
     if (!is_object)
-        reason =
-            "failed to parse JSON. The value must be an object of at most 2048 bytes.";
+        reason = "The value must be a JSON object of at most 2048 bytes.";
     else if (arn == NULL || arn->type != JSON_STRING ||
              json_unescape(arn->value, buffer) != ST_OK ||
              !parse_queue_arn(sns_contents(buffer), ret_queue))
-        reason = "deadLetterTargetArn is an invalid arn";
+        reason = "deadLetterTargetArn must be the ARN of an SQS queue";
     else if (policy.count > 1)
         reason = "deadLetterTargetArn must be the only member";
     json_object_fini(&policy);
@@ -81,7 +80,7 @@ assign(struct sns_exchange *e,
         return sns_parse_bool(value, &s->is_raw) ||
                sns_fail(
                    e, SNS_PARAMETER,
-                   "%sRawMessageDelivery: Invalid value [%.*s]. Must be true or false.",
+                   "%sRawMessageDelivery: The value '%.*s' is neither true nor false.",
                    reason_prefix, QUOTED(value));
     }
     if (sns_is_text(name, "FilterPolicyScope")) {
@@ -89,8 +88,8 @@ assign(struct sns_exchange *e,
         s->filters_body = sns_is_text(value, "MessageBody");
         return s->filters_body || sns_is_text(value, "MessageAttributes") ||
                sns_fail(e, SNS_PARAMETER,
-                        "%sFilterPolicyScope: Invalid value [%.*s]. Please use either "
-                        "MessageBody or MessageAttributes",
+                        "%sFilterPolicyScope: The value '%.*s' is neither "
+                        "MessageAttributes nor MessageBody.",
                         reason_prefix, QUOTED(value));
     }
     if (sns_is_text(name, "FilterPolicy")) {
@@ -157,15 +156,15 @@ fail_change(struct sns_exchange *e,
     case FAILURE_BOUND:
         /* MassTransit looks for the word "exists" in this message. */
         return sns_fail(e, SNS_PARAMETER,
-                        SUBSCRIBE_REASON
-                        "Subscription already exists with different attributes");
+                        SUBSCRIBE_REASON "A subscription of this queue to the topic "
+                                         "exists, but has different attributes");
     case FAILURE_TOPIC_FILTER:
         return sns_fail(e, SNS_PARAMETER, "%s%.*s", reason_prefix,
                         QUOTED(filter_error));
     case FAILURE_NO_TARGET:
         return sns_fail(e, SNS_PARAMETER,
-                        "%sRedrivePolicy: must use a FIFO queue as DLQ for a FIFO "
-                        "Subscription to a FIFO Topic.",
+                        "%sRedrivePolicy: If the subscribed queue is a FIFO queue, its "
+                        "dead-letter queue must be one too.",
                         reason_prefix);
     case FAILURE_NAME:
         return sns_fail(
@@ -193,12 +192,11 @@ read_endpoint(struct sns_exchange *e, struct api_subscription *s)
 {
     s->endpoint = params_get(e->params, "Endpoint");
     if (!parse_queue_arn(s->endpoint, &s->queue))
-        return sns_fail(e, SNS_PARAMETER, "SQS endpoint ARN");
+        return sns_fail(e, SNS_PARAMETER,
+                        "Endpoint Reason: The value must be the ARN of an SQS queue");
     return !name_is_fifo(s->queue) || name_is_fifo(e->topic) ||
-           sns_fail(
-               e, SNS_PARAMETER,
-               "Endpoint Reason: FIFO SQS Queues can not be subscribed to standard SNS "
-               "topics");
+           sns_fail(e, SNS_PARAMETER,
+                    "Endpoint Reason: A FIFO queue can subscribe only to a FIFO topic");
 }
 
 /* ReturnSubscriptionArn makes no difference, because a subscription needs no confirmation. */

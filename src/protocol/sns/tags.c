@@ -26,7 +26,8 @@ sns_read_tags(struct sns_exchange *e, struct api_request *request, size_t *ret_c
             return false;
         for (size_t j = 0; j < i; j++)
             if (slice_equal(key, rows[j].fields[0]))
-                return sns_fail(e, SNS_PARAMETER, "Duplicated keys are not allowed.");
+                return sns_fail(e, SNS_PARAMETER,
+                                "Tags Reason: Each tag needs a distinct key");
         metadata_put_change(&request->changes, METADATA_SET, METADATA_TAG, key, value);
     }
     return true;
@@ -84,7 +85,8 @@ bool
 sns_tag_respond(struct sns_exchange *e, const struct api_request *request)
 {
     if (request->code == FAILURE_NO_TOPIC)
-        return sns_fail(e, SNS_NO_RESOURCE, "Resource does not exist");
+        return sns_fail(e, SNS_NO_RESOURCE,
+                        "The topic that ResourceArn names does not exist.");
     return request->code == 0 || sns_fail_code(e, request->code);
 }
 

@@ -338,11 +338,12 @@ sns_create_topic_respond(struct sns_exchange *e, const struct api_request *reque
     struct reader r = reader_of(metadata_slice(request->metadata));
     struct metadata_entry differing;
     if (request->code == FAILURE_QUEUE_DIFFERS)
-        return sns_fail(e, SNS_PARAMETER, "%s",
-                        metadata_next(&r, &differing) && differing.kind == METADATA_TAG
-                            ? "Tags Reason: Topic already exists with different tags"
-                            : "Attributes Reason: Topic already exists with different "
-                              "attributes");
+        return sns_fail(
+            e, SNS_PARAMETER, "%s",
+            metadata_next(&r, &differing) && differing.kind == METADATA_TAG
+                ? "Tags Reason: A topic of this name exists, but has different tags"
+                : "Attributes Reason: A topic of this name exists, but has different "
+                  "attributes");
     if (request->code == FAILURE_QUEUES || request->code == FAILURE_QUOTA_QUEUES)
         return sns_fail(e, SNS_TOPIC_LIMIT, "%s", failure_text(request->code));
     if (request->code != 0)

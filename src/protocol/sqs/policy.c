@@ -335,8 +335,10 @@ struct sqs_error
 permission_respond(struct response_state *b, struct api_request *api_request)
 {
     if (api_request->code == FAILURE_STATEMENT_EXISTS)
-        return refuse_value("Label", b->more, "Already exists");
+        return refuse_value("Label", b->more,
+                            "The policy already has a statement with this label");
     if (api_request->code == FAILURE_NO_STATEMENT)
-        return refuse_value("Label", b->more, "can't find label");
+        return refuse_value("Label", b->more,
+                            "The policy has no statement with this label");
     return fault_of_code(api_request->code);
 }

@@ -236,9 +236,10 @@ set_scalar(const struct attribute *to,
         return error;
     /* The ".fifo" suffix of the queue's name determines its key mode. */
     if (to->setting == SETTING_KEY_MODE)
-        return value == 1 ? error
-                          : sqs_invalid_attribute(
-                                FIFO, "Modifying queue type is not supported");
+        return value == 1
+                   ? error
+                   : sqs_invalid_attribute(
+                         FIFO, "A queue cannot change between FIFO and standard");
     if (to->setting != STORED) {
         add_setting(api_request, to->setting, (uint64_t)value);
         return error;
@@ -265,9 +266,7 @@ set_one(struct request_state *a,
         return to->shape == SHAPE_BOOL
                    ? refuse_name(given->name)
                    : sqs_refusef(FAULT_ATTRIBUTE_NAME,
-                                 "You can specify the %s only when FifoQueue is set to "
-                                 "true.",
-                                 to->name);
+                                 "Only a FIFO queue has the attribute %s.", to->name);
     /* Rejecting duplicates also prevents an overflow of the settings array. */
     if (find_given(a->in, to->name) != given)
         return sqs_refusef(FAULT_ATTRIBUTE_NAME,
