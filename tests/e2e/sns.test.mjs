@@ -155,7 +155,7 @@ test("changes to a subscription apply to later messages, and survive a failover"
   await refused("400 InvalidParameter", /Nested keys/, ...change(arn, "FilterPolicy", policy));
   await sns(...change(arn, "FilterPolicyScope", "MessageBody"));
   await sns(...change(arn, "FilterPolicy", policy));
-  await refused("400 InvalidParameter", /nested/, ...change(arn, "FilterPolicyScope", "MessageAttributes"));
+  await refused("400 InvalidParameter", /Nested keys/, ...change(arn, "FilterPolicyScope", "MessageAttributes"));
   await refused("400 InvalidParameter", /exists/, "Subscribe", subscription("changing", "changing", { FilterPolicy: {} }));
   const kept = await attributesOf("GetSubscriptionAttributes", { SubscriptionArn: arn });
   assert.deepEqual([kept.FilterPolicy, kept.FilterPolicyScope], [policy, "MessageBody"]);
