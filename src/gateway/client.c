@@ -7,6 +7,7 @@
 #include "rpc/api_request.h"
 #include "rpc/transaction.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 static uint64_t
@@ -313,16 +314,58 @@ remove_sent(struct gateway_client *client, const struct uuid *id)
     }
 }
 
+/* Orders settlements by consumer, and then by message id. */
+static int
+compare_settlements(const void *a, const void *b)
+{
+    const struct transaction_settlement *x = a;
+    const struct transaction_settlement *y = b;
+    if (x->client != y->client)
+        return x->client < y->client ? -1 : 1;
+    return uuid_compare(&x->settle.id, &y->settle.id);
+}
+
+/* Works like remove_sent() for `count` sorted settlements of this client. It makes only one pass over
+ * the unacked deliveries, because a transaction can settle thousands of them in any order. */
+static void
+remove_sent_sorted(struct gateway_client *client,
+                   const struct transaction_settlement *sorted,
+                   uint32_t count)
+{
+    struct transaction_settlement key = {.client = sorted->client};
+    uint32_t kept = 0;
+    uint32_t end = client->sent_from;
+    struct sent_message *first = client->sent + client->sent_from;
+    for (uint32_t removed = 0; removed < count && end < client->sent_end; end++) {
+        key.settle.id = client->sent[end].id;
+        if (bsearch(&key, sorted, count, sizeof *sorted, compare_settlements) != NULL)
+            removed++;
+        else
+            first[kept++] = client->sent[end];
+    }
+    client->sent_from = end - kept;
+    memmove(client->sent + client->sent_from, first, kept * sizeof *first);
+}
+
 /* Removes the deliveries that a committed transaction of the connection `conn` has settled. */
 static void
 remove_settled(struct gateway *g, uint64_t conn, const struct transaction *t)
 {
-    for (uint32_t i = 0; i < t->settlement_count; i++) {
+    uint32_t count = t->settlement_count;
+    if (count == 0)
+        return;
+    struct transaction_settlement *sorted =
+        mem_copy(t->settlements, count * sizeof *sorted);
+    qsort(sorted, count, sizeof *sorted, compare_settlements);
+    for (uint32_t from = 0, to = 0; from < count; from = to) {
+        while (to < count && sorted[to].client == sorted[from].client)
+            to++;
         struct gateway_client *consumer = gateway_client_find(
-            g, rpc_client_id(rpc_connection(conn), t->settlements[i].client));
+            g, rpc_client_id(rpc_connection(conn), sorted[from].client));
         if (consumer != NULL && consumer->sent != NULL)
-            remove_sent(consumer, &t->settlements[i].settle.id);
+            remove_sent_sorted(consumer, sorted + from, to - from);
     }
+    mem_free(sorted);
 }
 
 /* --- Replies and pushes --- */

@@ -14,12 +14,13 @@
  * its fields describe, and a gateway must not reply to a request twice. */
 #include "gateway/body_ref.h"
 #include "rpc/api_request.h"
+#include "rpc/transaction.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/gateway/round_trip.h"
 
 #define LEADER  2
 /* The number of clients. Their ids start at 1, and each has one pending request. */
-#define CLIENTS 4
+#define CLIENTS 5
 
 static void
 check_up(struct slice items)
@@ -40,9 +41,27 @@ find_cb(void *ctx, const struct uuid *id)
     return (struct codec_message){id->b[0] % 2 == 0 ? ctx : NULL, &fields};
 }
 
+/* Creates a transaction that sends two messages and settles a delivery of the client `conn`. */
+static struct request *
+pending_transaction_new(uint64_t conn)
+{
+    static const struct transaction_target target = {.name_size = 4, .name = "demo"};
+    struct transaction *t = transaction_new();
+    t->credential.key = KEY_ANONYMOUS;
+    for (int i = 0; i < 2; i++) {
+        struct publish_fields publish = {.body = blob_copy(slice_from_text("a body"))};
+        require(transaction_add_send(t, &target, &publish) == 0);
+    }
+    require(transaction_add_settlement(t, 0, &(struct settle_fields){.has_id = true}) ==
+            0);
+    return transaction_request_new(t, conn, slice_of(NULL, 0));
+}
+
 static struct rpc_msg *
 pending_request_new(enum rpc_kind kind, uint64_t conn, enum api_operation verb)
 {
+    if (kind == RPC_TRANSACTION)
+        return &pending_transaction_new(conn)->rpc;
     if (kind != RPC_API_REQUEST)
         return &request_new(kind, conn, slice_of(NULL, 0))->rpc;
     return &api_request_new(verb, conn, slice_from_text("demo"), 2)->rpc;
@@ -88,9 +107,9 @@ event_cb(void *ctx, const char *event, const char *fields)
     (void)fields;
 }
 
-/* Creates a gateway with four clients, each of which has a pending request. Clients 1
+/* Creates a gateway with five clients, each of which has a pending request. Clients 1
  * to 3 have sent logins, and the first login includes a message. Client 4 has sent an
- * API request.
+ * API request, and client 5 a transaction.
  *
  * The leader has accepted the gateway in leader epoch 1, on the channel with the serial
  * number 1. */
@@ -108,8 +127,10 @@ gateway_with_clients(struct state *state)
     require(gateway_receive(g, LEADER, &welcome, NULL, 1) == ST_OK);
     gateway_tick(g, view, 1);
     for (uint64_t conn = 1; conn <= CLIENTS; conn++) {
-        struct rpc_msg *rpc = pending_request_new(
-            conn < CLIENTS ? RPC_LOGIN : RPC_API_REQUEST, conn, API_RECEIVE);
+        enum rpc_kind kind = conn <= 3   ? RPC_LOGIN
+                             : conn == 4 ? RPC_API_REQUEST
+                                         : RPC_TRANSACTION;
+        struct rpc_msg *rpc = pending_request_new(kind, conn, API_RECEIVE);
         if (conn == 1)
             CONTAINER_OF(rpc, struct request, rpc)->login->publish.body =
                 blob_copy(slice_from_text("a body that is lent"));

@@ -42,6 +42,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_tasks.c \
 	tests/unit/broker/test_send.c \
 	tests/unit/broker/test_bindings.c \
+	tests/unit/broker/test_transaction.c \
 	tests/unit/broker/test_topics.c \
 	tests/unit/broker/test_validation.c \
 	tests/unit/broker/world.c tests/unit/broker/world.h

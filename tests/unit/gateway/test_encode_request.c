@@ -5,6 +5,7 @@
 #include "round_trip.h"
 #include "rpc/api_request.h"
 #include "rpc/reattach.h"
+#include "rpc/transaction.h"
 #include "suites.h"
 
 #include <string.h>
@@ -65,6 +66,8 @@ request_of(enum rpc_kind kind)
 {
     struct request *r = request_new(kind, CONN, slice_from_text("context"));
     r->oldest_pending_delta = 70000;
+    if (kind == RPC_TRANSACTION)
+        r->transaction = transaction_new();
     return r;
 }
 
@@ -169,6 +172,45 @@ START_TEST(a_settle_round_trips)
     struct request *decoded = round_trip(&r->rpc);
     expect_blob(&r->settle.reason, &decoded->settle.reason, 0);
     ck_assert_mem_eq(&decoded->settle, &sample, sizeof sample);
+    free_both(r, decoded);
+}
+END_TEST
+
+START_TEST(a_transaction_round_trips)
+{
+    static const struct transaction_target targets[] = {
+        {1, "a", true, UINT16_MAX, {1, true, false, true}},
+        {8, "topics/b", .options = 1}};
+    struct request *r = request_of(RPC_TRANSACTION);
+    struct transaction *t = r->transaction;
+    *t = (struct transaction){{7, 8}, ACTOR, .is_plain_publish = true};
+    for (unsigned i = 0; i < 3; i++) {
+        struct publish_fields publish = {.body = NULL};
+        struct settle_fields settle = {.id = ID(1),
+                                       .has_id = true,
+                                       .delivery_seq = i,
+                                       .reason = reason_new(slice_from_text("why"))};
+        fill_publish(&publish);
+        ck_assert_uint_eq(transaction_add_send(t, &targets[i % 2], &publish), 0);
+        ck_assert_uint_eq(transaction_add_settlement(t, RPC_CLIENTS - 1 - i, &settle),
+                          0);
+    }
+    struct request *decoded = round_trip(&r->rpc);
+    const struct transaction *d = decoded->transaction;
+    ck_assert(d->credential.key == 7 && d->credential.generation == 8 &&
+              d->actor.name_size == 3);
+    ck_assert(d->is_plain_publish && d->target_count == 2 && d->send_count == 3 &&
+              d->settlement_count == 3);
+    ck_assert_mem_eq(d->targets, targets, sizeof targets);
+    for (unsigned i = 0; i < 3; i++) {
+        ck_assert_uint_eq(d->sends[i].target, i % 2);
+        ck_assert(slice_equal(blob_slice(d->sends[i].publish.body),
+                              blob_slice(t->sends[i].publish.body)));
+        ck_assert_uint_eq(d->settlements[i].client, RPC_CLIENTS - 1 - i);
+        ck_assert_uint_eq(d->settlements[i].settle.delivery_seq, i);
+    }
+    t->sends[2].target = 2;
+    ck_assert(!request_round_trips(&r->rpc));
     free_both(r, decoded);
 }
 END_TEST
@@ -455,6 +497,7 @@ encode_request_suite(void)
     tcase_add_test(t, a_login_round_trips);
     tcase_add_test(t, a_publish_round_trips);
     tcase_add_test(t, a_settle_round_trips);
+    tcase_add_test(t, a_transaction_round_trips);
     tcase_add_test(t, a_credit_round_trips);
     tcase_add_test(t, an_admin_request_round_trips);
     tcase_add_loop_test(t, a_parser_error_round_trips_with_any_kind, RPC_LOGIN,

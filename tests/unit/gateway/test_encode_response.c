@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "round_trip.h"
 #include "rpc/api_request.h"
+#include "rpc/transaction.h"
 #include "suites.h"
 
 #include <string.h>
@@ -113,6 +114,8 @@ request_of(enum rpc_kind kind, enum reply_shape shape)
 {
     struct request *r = request_new(kind, 7, slice_of(NULL, 0));
     r->reply.shape = shape;
+    if (kind == RPC_TRANSACTION)
+        r->transaction = transaction_new();
     return r;
 }
 

@@ -3,6 +3,7 @@
  * on the other follower. */
 #include "broker/events.h"
 #include "broker/operate.h"
+#include "rpc/transaction.h"
 #include "suites.h"
 #include "tests/unit/gateway/rig.h"
 
@@ -84,6 +85,60 @@ START_TEST(a_rejection_is_logged_with_the_next_success)
     expect_reported(HOME, "1:refused 1:ok");
     ck_assert_uint_eq(rig_status(HOME)->recovered_total, 2);
     ck_assert_uint_eq(rig_queue(NEXT)->counts.messages, 0);
+}
+END_TEST
+
+/* Returns a transaction of connection 1 that acks the messages of its link and sends one message. */
+static struct request *
+transaction_of(const struct uuid *ids, size_t count, const char *body)
+{
+    static const struct transaction_target target = {3, "out", .may_create = true};
+    struct transaction *t = transaction_new();
+    struct publish_fields publish = {.fields = message_fields_default()};
+    t->credential.key = KEY_ANONYMOUS;
+    ck_assert(publish_set_parts(
+        &publish, &(struct publish_parts){.body = slice_from_text(body)}));
+    ck_assert_uint_eq(transaction_add_send(t, &target, &publish), 0);
+    for (size_t i = 0; i < count; i++) {
+        struct settle_fields settle = {
+            .id = ids[i], .has_id = true, .outcome = OUTCOME_ACK};
+        ck_assert_uint_eq(transaction_add_settlement(t, 1, &settle), 0);
+    }
+    return transaction_request_new(t, 1, slice_of(NULL, 0));
+}
+
+/* The first two transactions are answered from the log, and the third is retried. The link keeps the
+ * message "b", and is not told about the messages that it has acked. */
+START_TEST(each_transaction_has_one_outcome)
+{
+    static const char *const bodies[] = {"b", "a", "c", "d"};
+    struct uuid ids[4];
+    rig_expect_ok(HOME, rig_link(rpc_client_id(1, 1), false));
+    rig_expect_ok(HOME, rig_credit(rpc_client_id(1, 1), 10, 0));
+    for (size_t i = 0; i < 4; i++) {
+        rig_publish(OTHER, 9, bodies[i]);
+        (void)rig_reported(HOME);
+        ids[i] = rig->delivered;
+    }
+    lose_replies();
+    rig_send(HOME, transaction_of(&(struct uuid){{1}}, 1, "rejected"));
+    rig_run(20);
+    rig_send(HOME, transaction_of((struct uuid[]){ids[3], ids[1]}, 2, "logged"));
+    rig_run(20);
+    rig->loses[OLD][HOME] = rig->loses[OLD][OTHER] = LOSES_ALL;
+    rig_send(HOME, transaction_of(&ids[2], 1, "retried"));
+    rig_fail_over(NEXT);
+    expect_reported(HOME, "1:refused 1:ok 1:ok");
+    ck_assert(rig_status(HOME)->recovered_total == 2 &&
+              rig_status(HOME)->retried_total == 1);
+    ck_assert(rig_queue(NEXT)->counts.messages == 1 &&
+              rig_queue(NEXT)->counts.in_flight == 1);
+    ck_assert_ptr_nonnull(queue_message(rig_queue(NEXT), &ids[0]));
+    ck_assert_uint_eq(
+        state_queue_by_name(replica_state(rig_replica(NEXT)), slice_from_text("out"))
+            ->counts.messages,
+        2);
+    ck_assert_uint_eq(rig_status(HOME)->clients, 1);
 }
 END_TEST
 
@@ -430,6 +485,7 @@ failover_suite(void)
         a_committed_publish_is_answered_from_the_log,
         uncommitted_publishes_are_retried_in_order,
         a_rejection_is_logged_with_the_next_success,
+        each_transaction_has_one_outcome,
         a_consumer_gets_missed_output_without_duplicates,
         a_login_whose_reply_was_lost_keeps_its_session,
         an_idle_consumer_is_reattached_but_a_closed_one_is_not,
