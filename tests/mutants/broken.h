@@ -156,6 +156,10 @@ enum broken {
     BROKEN_MISSED,
     BROKEN_PASSED,
 
+    /* The mutants of transactions, which tests/sim/mutant.c describes. */
+    BROKEN_SPLIT,
+    BROKEN_OUTCOME,
+
     /* The mutants for unresponsive followers, which tests/sim/mutant.c describes. */
     BROKEN_PAUSE,
     BROKEN_UNPAUSE,

@@ -518,7 +518,8 @@ checker_emitted(struct checker *k,
                 const struct sim_conn *conn,
                 const struct rpc_msg *rpc)
 {
-    if (s->clients[conn->client].kind == CLIENT_TOPIC ||
+    if (client_is_of_ledger(&s->clients[conn->client]) ||
+        s->clients[conn->client].kind == CLIENT_TOPIC ||
         s->clients[conn->client].kind == CLIENT_BOUND)
         return; /* These outputs are checked when they reach the client. */
     if (s->clients[conn->client].kind == CLIENT_LINK) {

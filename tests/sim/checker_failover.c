@@ -127,7 +127,7 @@ void
 failover_closed_by_leader(struct sim *s, const struct sim_conn *c)
 {
     const struct sim_client *client = &s->clients[c->client];
-    bool is_link = client->kind == CLIENT_LINK;
+    bool is_link = client->kind == CLIENT_LEDGER_LINK || client->kind == CLIENT_LINK;
     bool has_session =
         client->kind == CLIENT_SUBSCRIBER || (is_link && !client->link.is_producer);
     bool is_attached = c->attached_epoch == c->epoch;

@@ -221,7 +221,8 @@ check_output(struct sim *s, struct tracked_output *w, const struct rpc_msg *rpc)
         c->closed_epoch = c->epoch;
     }
     checker_emitted(s->checker, s, c, rpc);
-    if (rpc->kind <= RPC_REFUSED && client->kind != CLIENT_LINK)
+    if (rpc->kind <= RPC_REFUSED && !client_is_of_ledger(client) &&
+        client->kind != CLIENT_LINK)
         w->op = *client_op(
             client, get_u64(CONTAINER_OF(rpc, const struct request, rpc)->context));
 }

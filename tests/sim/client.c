@@ -157,6 +157,10 @@ take_rpc(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
         links_got(s, c, rpc);
         return;
     }
+    if (client_is_of_ledger(c)) {
+        ledger_got(s, c, rpc);
+        return;
+    }
     switch (rpc->kind) {
     case RPC_LOGIN:
     case RPC_PUBLISH:
@@ -202,9 +206,9 @@ take_rpc(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
 static bool
 must_avoid_sync(const struct sim *s, const struct sim_client *c)
 {
-    bool needs_sync = c->kind == CLIENT_PULL || c->kind == CLIENT_LINK ||
-                      c->kind == CLIENT_TOPIC || c->kind == CLIENT_BACKLOG ||
-                      c->kind == CLIENT_BOUND;
+    bool needs_sync = c->kind == CLIENT_LEDGER || c->kind == CLIENT_PULL ||
+                      c->kind == CLIENT_LINK || c->kind == CLIENT_TOPIC ||
+                      c->kind == CLIENT_BACKLOG || c->kind == CLIENT_BOUND;
     return needs_sync && sim_durability(s, 2) < 2;
 }
 
@@ -232,6 +236,8 @@ wake(struct sim *s, struct sim_client *c)
         topics_wake(s, c);
     } else if (c->kind == CLIENT_BOUND) {
         bound_wake(s, c);
+    } else if (client_is_of_ledger(c)) {
+        ledger_wake(s, c);
     } else if (c->kind == CLIENT_BACKLOG) {
         deep_wake(s, c);
     } else {
@@ -280,6 +286,16 @@ open_one(struct sim *s, enum client_kind kind)
     client_wake_in(s, c, sim_range(s, 400000, 1200000));
 }
 
+static void
+open_ledger(struct sim *s)
+{
+    s->ledger = mem_calloc(1, sizeof *s->ledger);
+    for (int i = 0; i < 2; i++) {
+        open_one(s, CLIENT_LEDGER);
+        open_one(s, CLIENT_LEDGER_LINK);
+    }
+}
+
 void
 sim_clients_open(struct sim *s)
 {
@@ -313,6 +329,8 @@ sim_clients_open(struct sim *s)
         s->clients[s->client_count].topic.role = role;
         open_one(s, CLIENT_TOPIC);
     }
+    if (s->options.world / 2 % 2 == 0)
+        open_ledger(s);
     deep_open(s);
     for (int i = 0; i < 3; i++) {
         s->clients[s->client_count].deep.is_publisher = i == 0;

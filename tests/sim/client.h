@@ -11,6 +11,7 @@
 #include "pull.h"
 #include "sim.h"
 #include "topics.h"
+#include "transactions.h"
 
 #define CLIENT_OPS 16 /* The maximum number of pending requests. */
 
@@ -25,6 +26,8 @@ enum client_kind {
     CLIENT_TOPIC,
     CLIENT_BACKLOG,
     CLIENT_BOUND,
+    CLIENT_LEDGER, /* A coordinator of transactions. */
+    CLIENT_LEDGER_LINK,
 };
 
 enum op_kind {
@@ -100,6 +103,7 @@ struct sim_client {
     struct topic_client topic;
     struct deep_client deep;
     struct bound_client bound;
+    struct ledger_client ledger;
     /* The number of copy messages published on this connection. */
     uint64_t copy_number;
     /* The connection on which the messages in `copies` were received. */
@@ -110,6 +114,12 @@ struct sim_client {
     /* The last copy message delivered from each publisher. */
     struct copy_mark copies[SIM_CLIENTS_MAX];
 };
+
+static inline bool
+client_is_of_ledger(const struct sim_client *c)
+{
+    return c->kind == CLIENT_LEDGER || c->kind == CLIENT_LEDGER_LINK;
+}
 
 /* client.c */
 

@@ -13,7 +13,11 @@
 struct sim_conn *
 sim_conn_find(const struct sim *s, uint64_t number)
 {
-    return number == 0 || number > s->conn_count ? NULL : s->conns[number - 1];
+    uint64_t connection = rpc_connection(number);
+    if (connection == 0 || connection > s->conn_count || number >> RPC_CLIENT_SHIFT > 1)
+        return NULL;
+    return number == connection ? s->conns[connection - 1]
+                                : s->conns[connection - 1]->link;
 }
 
 static struct sim_conn *
@@ -45,6 +49,14 @@ sim_conn_open(struct sim *s, uint32_t client)
     if (!s->has_queue || !replica_accepts_clients(n->replica))
         return NULL;
     return conn_new(s, client, n);
+}
+
+struct sim_conn *
+sim_conn_open_link(struct sim *s, struct sim_conn *c, uint32_t client)
+{
+    c->link = conn_new(s, client, &s->nodes[c->node]);
+    c->link->number = rpc_client_id(c->number, 1);
+    return c->link;
 }
 
 void
@@ -157,7 +169,8 @@ void
 sim_conn_send(struct sim *s, struct sim_conn *c, struct rpc_msg *rpc)
 {
     assert(rpc->conn == c->number && c->is_client_open);
-    if (rpc->kind == RPC_LOGIN || rpc->kind == RPC_API_REQUEST)
+    if (rpc->kind == RPC_LOGIN || rpc->kind == RPC_API_REQUEST ||
+        rpc->kind == RPC_TRANSACTION)
         c->has_login = true;
     if (rpc->kind == RPC_LOGIN)
         c->role = CONTAINER_OF(rpc, struct request, rpc)->login->role;
@@ -266,6 +279,18 @@ ends_it(const struct rpc_msg *rpc)
     return ((const struct request *)(const void *)rpc)->reply.after != AFTER_NOTHING;
 }
 
+/* Closes the connection and notifies the broker, as a network thread does. */
+static void
+close_at_node(struct sim *s, struct sim_conn *c)
+{
+    c->is_ending = true;
+    if (!c->is_stuck)
+        push_closed(s, c);
+    if (c->is_client_open && !c->is_stuck)
+        push_hangup(s, c, later(&c->down_free_us, s->now_us + sim_range(s, 50, 2000)));
+    c->is_stuck = c->is_stuck || !c->is_client_open;
+}
+
 static void
 deliver(struct sim *s, struct sim_node *n, struct rpc_msg *rpc)
 {
@@ -273,6 +298,9 @@ deliver(struct sim *s, struct sim_node *n, struct rpc_msg *rpc)
     if (c == NULL || c->node != n->id)
         sim_violation(s, "node %u sends on connection %llu, which it does not serve",
                       n->id, (unsigned long long)rpc->conn);
+    if (rpc->kind == RPC_CLOSE && c->link != NULL && c->link->is_server_open &&
+        !c->link->is_ending)
+        close_at_node(s, c->link);
     if (!c->is_server_open || c->is_ending) {
         /* Releases the leases of a reply that cannot be delivered, as the server's
          * deliver_discard() does. */
@@ -298,15 +326,8 @@ deliver(struct sim *s, struct sim_node *n, struct rpc_msg *rpc)
     } else {
         rpc_free(rpc);
     }
-    if (!is_end)
-        return;
-    /* The network thread closes the connection and notifies the broker. */
-    c->is_ending = true;
-    if (!c->is_stuck)
-        push_closed(s, c);
-    if (c->is_client_open && !c->is_stuck)
-        push_hangup(s, c, later(&c->down_free_us, s->now_us + sim_range(s, 50, 2000)));
-    c->is_stuck = c->is_stuck || !c->is_client_open;
+    if (is_end)
+        close_at_node(s, c);
 }
 
 void

@@ -9,6 +9,8 @@
 struct sim_conn {
     uint64_t number; /* Never reused. */
     uint32_t client;
+    /* The second broker client of this connection (sim_conn_open_link()), or NULL. */
+    struct sim_conn *link;
     uint32_t node; /* The node that serves the connection. */
     /* The node whose state the checker used to check the connection's last reply or
      * delivery. */
@@ -64,6 +66,10 @@ struct sim_conn {
 
 /* Connects the client to a random node. Returns NULL if the node refuses. */
 struct sim_conn *sim_conn_open(struct sim *s, uint32_t client);
+
+/* Adds a second broker client with the index 1 to the connection c, as an AMQP link is. It is simulated
+ * as a connection of its own to the same node, which also ends if the gateway closes c. */
+struct sim_conn *sim_conn_open_link(struct sim *s, struct sim_conn *c, uint32_t client);
 
 /* Returns NULL if no connection has this number. */
 struct sim_conn *sim_conn_find(const struct sim *s, uint64_t number);

@@ -19,6 +19,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker_failover.c \
 	tests/sim/checker_replies.c \
 	tests/sim/checker_topics.c \
+	tests/sim/checker_transactions.c tests/sim/transactions.h \
 	tests/sim/checker_unresponsive.c \
 	tests/sim/checker_outputs.c tests/sim/outputs.h \
 	tests/sim/client.c tests/sim/client.h \
@@ -33,6 +34,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/client_redrive.c \
 	tests/sim/client_subscribe.c \
 	tests/sim/client_topics.c tests/sim/topics.h \
+	tests/sim/client_transactions.c \
 	tests/sim/conn.c tests/sim/conn.h \
 	tests/sim/disk.c tests/sim/disk.h \
 	tests/sim/disk_faults.c \
@@ -89,7 +91,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=api_new_release,--wrap=message_return \
 	-Wl,--wrap=dispatch,--wrap=ack_timeouts_expire,--wrap=isolation_requeue_lost,--wrap=session_end_link \
 	-Wl,--wrap=broker_close_origin \
-	-Wl,--wrap=entry_add \
+	-Wl,--wrap=entry_add,--wrap=settle_apply \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \
 	-Wl,--wrap=archive_evict \

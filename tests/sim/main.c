@@ -233,6 +233,9 @@ print_counts(const struct sim_counts *c)
                  "their subscription\n",
                  (unsigned long long)c->of_bindings,
                  (unsigned long long)c->bindings_checked);
+    (void)printf("transactions: %llu committed, %llu rejected\n",
+                 (unsigned long long)c->transactions,
+                 (unsigned long long)c->transactions_rejected);
     (void)printf("failover: reattached %llu, replies from the log %llu, retried %llu "
                  "(duplicates %llu), closed by their node %llu; frames with body "
                  "references %llu, continuation frames %llu\n",

@@ -464,6 +464,14 @@ static const struct mutant mutants[] = {
              "transfer -, "
              "4000 transfer -, 5000 transfer -, 6000 transfer -, 7000 transfer -, "
              "8000 transfer -, 9000 transfer -"},
+    /* The mutants of transactions. */
+    {.name = "split-transaction",
+     .what = "the sends and the acks of a transaction are in different log entries",
+     .broken = BROKEN_SPLIT},
+    {.name = "unlogged-outcome",
+     .what = "a committed transaction is retried after a failover",
+     .broken = BROKEN_OUTCOME,
+     .plan = PLAN_UNHEARD},
     /* The mutants of pausing, ack timeouts and isolation. */
     {.name = "queue-pause",
      .what = "the leader dispatches the messages of a paused queue",

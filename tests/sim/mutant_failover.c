@@ -91,6 +91,8 @@ __wrap_reply_log_add(struct broker *b, struct client *c, struct rpc_msg *reply)
     outputs_decided(checker_world(), b, reply);
     if (c != NULL && mutant_breaks(BROKEN_KEPT))
         c->buffered_replies.size = c->buffered_from = 0;
+    if (reply->kind == RPC_TRANSACTION && mutant_breaks(BROKEN_OUTCOME))
+        batch_untie(b);
     __real_reply_log_add(b, c, reply);
 }
 

@@ -14,6 +14,7 @@
 #include "queue/snapshot_write.h"
 #include "queue/undo_records.h"
 #include "queue/waiting.h"
+#include "transactions.h"
 
 #include <string.h>
 
@@ -96,6 +97,7 @@ __wrap_state_apply(struct state *s, uint64_t index, struct slice entry)
     struct entry_reader reader;
     struct record record;
     __real_state_apply(s, index, entry);
+    ledger_check_balance(checker_world(), s);
     if (!mutant_breaks(BROKEN_TWICE) || s->undo_log != NULL ||
         entry_open(&reader, entry) != ST_OK)
         return;

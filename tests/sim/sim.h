@@ -26,7 +26,7 @@
 #include "rpc/rpc.h"
 
 #define SIM_NODES_MAX   5
-#define SIM_CLIENTS_MAX 33
+#define SIM_CLIENTS_MAX 37
 #define SIM_ELECTION_MS 300
 #define SIM_SAVED_SECS  2 /* The queue's setting saved-session-timeout-secs. */
 /* The maximum delay on a slow peer link (link.c), and so the maximum age of a node's
@@ -128,6 +128,7 @@ struct sim_counts {
     uint64_t copies, copies_delivered;
     uint64_t calls, leased, repeated, moved, linked, of_topics, replayed;
     uint64_t of_bindings, bindings_checked;
+    uint64_t transactions, transactions_rejected;
     uint64_t attached, recovered, retried, closed, duplicates, body_refs, parts;
     uint64_t paged_out, paged_in, drained;
     uint64_t segments, key_segments, segments_dropped, segments_corrupted;
@@ -303,6 +304,8 @@ struct sim {
     struct news *news;
     /* The state of the checks of bound queues (bindings.h). A run has either this or `news`. */
     struct bound *bound;
+    struct ledger
+        *ledger; /* The transactions (transactions.h), or NULL if the run has none. */
     struct deep *deep; /* The messages of the backlog clients (backlog.h). */
     /* The nodes' resident budget and segment size (struct broker_options). */
     uint64_t resident_bytes;

@@ -1,0 +1,81 @@
+/* The simulated clients of transactions (rpc/transaction.h) and their checks.
+ *
+ * Like an AMQP connection, each connection has two broker clients. Its coordinator commits
+ * transactions without a login, and its link consumes from the queue LEDGER_SOURCE. There are two
+ * kinds of transactions:
+ *
+ * - A creation sends each of several new items to both LEDGER_SOURCE and LEDGER_JOURNAL.
+ * - A move acks items that the link has received, and sends them to LEDGER_TARGET.
+ *
+ * Nothing else removes a message, so each item in the journal is in exactly one of the other two
+ * queues. */
+#ifndef HF_SIM_TRANSACTIONS_H
+#define HF_SIM_TRANSACTIONS_H
+
+#include "conn.h"
+
+#define LEDGER_SOURCE       "ledger-source"
+#define LEDGER_TARGET       "ledger-target"
+#define LEDGER_JOURNAL      "ledger-journal"
+#define LEDGER_TRANSACTIONS 400
+#define LEDGER_ITEMS        4 /* The maximum number of items in one transaction. */
+#define LEDGER_HELD         8
+
+struct sim_client;
+
+enum ledger_outcome {
+    LEDGER_UNKNOWN, /* The client has no reply. */
+    LEDGER_COMMITTED,
+    LEDGER_REJECTED,
+};
+
+/* A transaction that a client has sent. Its index is its context. A message body starts with the
+ * number of its item and the index of the transaction that sent it. */
+struct ledger_transaction {
+    bool is_move;
+    bool is_invalid; /* True if the broker must reject the last send. */
+    bool is_synced;  /* True if a send has durability 2. */
+    uint32_t items;
+    enum ledger_outcome outcome;
+    /* The id of each item's message in LEDGER_JOURNAL or LEDGER_TARGET, from the reply. */
+    struct uuid ids[LEDGER_ITEMS];
+};
+
+struct ledger {
+    uint32_t item_count;
+    uint32_t count; /* The number of elements of `transactions` in use. */
+    struct ledger_transaction transactions[LEDGER_TRANSACTIONS];
+};
+
+/* The state of a coordinator. The next element of sim.clients is its link. */
+struct ledger_client {
+    uint64_t heard_us;
+    uint64_t limit; /* The total number of deliveries that the link has allowed. */
+    uint32_t
+        next_reply; /* The lowest transaction index that the next reply may have. */
+    uint32_t held_count;
+    struct ledger_delivery {
+        struct uuid id;
+        uint32_t item;
+        uint32_t seq; /* See settle_fields.delivery_seq. */
+    } held[LEDGER_HELD];
+};
+
+/* client_transactions.c */
+void ledger_wake(struct sim *s, struct sim_client *c);
+
+/* Handles an RPC message that has reached a coordinator or its link. */
+void ledger_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc);
+
+/* checker_transactions.c */
+
+/* Checks and records the reply to a transaction when it reaches the coordinator. */
+void ledger_replied(struct sim *s, struct ledger_client *k, const struct request *r);
+
+/* Checks that the state has no partial transaction. Call it after each applied log entry. */
+void ledger_check_balance(struct sim *s, const struct state *state);
+
+/* Checks the final state against the replies that the clients have received. */
+void ledger_finish(struct sim *s, const struct state *state);
+
+#endif
