@@ -138,6 +138,7 @@ struct metrics {
     int64_t client_certificate_s;
     int64_t cluster_certificate_s;
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
+    struct transaction_totals transactions;
     struct event_totals events;
     uint32_t problems[PROBLEM_KIND_COUNT][SEVERITY_COUNT];
     struct metrics_quota

@@ -238,6 +238,19 @@ put_refusals(struct prom *p, const struct metrics *m)
 }
 
 static void
+put_transactions(struct prom *p, const struct transaction_totals *totals)
+{
+    prom_family(p, "holdfast_transactions_total", PROM_COUNTER,
+                "Commit requests handled while this node was the leader, by result.");
+    prom_begin(p);
+    prom_label(p, "result", "committed");
+    prom_u64(p, totals->committed);
+    prom_begin(p);
+    prom_label(p, "result", "rejected");
+    prom_u64(p, totals->rejected);
+}
+
+static void
 put_gateway(struct prom *p, const struct metrics *m)
 {
     const struct gateway_status *g = &m->replica.gateway;
@@ -349,6 +362,7 @@ put_net(struct prom *p, const struct metrics *m)
     put_closes(p, net);
     put_auth_failures(p, net);
     put_refusals(p, m);
+    put_transactions(p, &m->transactions);
 }
 
 static void

@@ -270,6 +270,7 @@ metrics_collect(struct node *n)
     for (unsigned code = FAILURE_FIRST; code < FAILURE_END; code++)
         m->refusals[code - FAILURE_FIRST] = broker_refusals(b, code);
     uint64_t now_ms = broker_is_leading(b) ? broker_cluster_time_ms(b) : node_wall_ms();
+    m->transactions = broker_transaction_totals(b);
     m->events = *broker_event_totals(b);
     monitor_count(&n->diagnostics.monitor, m->problems);
     m->quota_count = collect_quotas(s, broker_is_leading(b), NULL);
