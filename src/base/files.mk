@@ -27,6 +27,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/now.c src/base/now.h \
 	src/base/plural.h \
 	src/base/printable.c src/base/printable.h \
+	src/base/reserved_name.h \
 	src/base/status.c src/base/status.h \
 	src/base/text.c src/base/text.h \
 	src/base/tls_pace.c src/base/tls_pace.h \

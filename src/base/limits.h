@@ -132,6 +132,8 @@
 #define LIMIT_AMQP_UNSENT_BYTES      (128u << 10)
 /* The shortest interval between the server's heartbeats. */
 #define LIMIT_AMQP_HEARTBEAT_MS      50
+/* How long a new AMQP connection waits for another connection to release its client id. */
+#define LIMIT_CLIENT_ID_WAIT_MS      2000
 
 /* File descriptors that clients cannot use. They are reserved for files, peers,
  * operators and health checks. */

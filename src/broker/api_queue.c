@@ -321,7 +321,8 @@ is_listed(const struct state *s,
           const struct queue *source_of)
 {
     struct access_verdict verdict;
-    if (name_is_topic(slice_from_text(q->name)))
+    if (name_is_topic(slice_from_text(q->name)) ||
+        name_is_reserved(slice_from_text(q->name)))
         return false;
     if (source_of != NULL &&
         q->settings[SETTING_DEAD_LETTER_QUEUE] != source_of->number)

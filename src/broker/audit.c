@@ -75,10 +75,27 @@ begin(const struct broker *b,
     set_topic(d, queue_only_subscription(b->state, q));
 }
 
+/* Returns true for the routine creation or deletion of a queue that ends with its clients'
+ * connections. Such events would push all others out of the audit log. */
+static bool
+is_routine(const struct record_event *event)
+{
+    enum event_action action = event->action;
+    return (action == EVENT_QUEUE_CREATE || action == EVENT_QUEUE_DELETE ||
+            action == EVENT_TOPIC_CREATE || action == EVENT_TOPIC_DELETE ||
+            action == EVENT_SUBSCRIPTION_CREATE) &&
+           (event->via == VIA_AMQP || event->actor_kind == ACTOR_CLUSTER) &&
+           name_is_transient(event->name);
+}
+
 static void
 finish(struct broker *b, struct draft *d)
 {
     struct record record;
+    if (is_routine(&d->fields)) {
+        bytes_fini(&d->details);
+        return;
+    }
     record.type = RECORD_EVENT;
     record.queue = 0;
     record.event = d->fields;

@@ -10,8 +10,10 @@
 #include "broker/lease.h"
 #include "broker/session.h"
 #include "broker/task.h"
+#include "broker/temporary.h"
 #include "queue/leased.h"
 #include "queue/message_history.h"
+#include "queue/subscription.h"
 
 #include <string.h>
 
@@ -134,6 +136,14 @@ permits(struct broker *b,
             &state_queue_by_name(b->state, slice_from_text(name))->logins[role],
             credential);
     const struct access_key *key = access_key_of(keys_of(b), credential);
+    if (needed == ACCESS_CONSUME && name_is_subscriber(slice_from_text(name))) {
+        /* The consumer of a subscriber's queue needs the permission on the topic. */
+        const struct subscription *sub =
+            subscription_first_of(b->state, slice_from_text(name));
+        if (sub == NULL)
+            return key != NULL;
+        name = sub->topic->name;
+    }
     return key != NULL && access_allows(b->state, key, name, needed);
 }
 
@@ -168,6 +178,12 @@ may_move_to(const struct access_key *key, struct slice target)
 bool
 authz_allow_api(struct broker *b, const struct queue *q, struct api_request *request)
 {
+    bool is_consumer = request->operation == API_RECEIVE ||
+                       request->operation == API_PEEK ||
+                       request->verdict.needed == ACCESS_CONSUME;
+    if (is_consumer && q != NULL && name_is_reserved(slice_from_text(q->name)) &&
+        !temporary_is_owner(b, slice_from_text(q->name), &request->rpc))
+        return false;
     if (request->key < KEY_FIRST)
         return true;
     const struct access_key *key = access_key_of(keys_of(b), api_credential(request));

@@ -32,6 +32,7 @@
 #include "broker/stats.h"
 #include "broker/subscription_budget.h"
 #include "broker/task.h"
+#include "broker/temporary.h"
 #include "broker/timer.h"
 #include "queue/undo.h"
 #include "rpc/transaction.h"
@@ -58,6 +59,7 @@ broker_new(struct state *state, const struct broker_options *options)
     settings_defaults(TIER_STANDARD, 0, b->queue_settings);
     batches_init(&b->batches);
     map_init(&b->clients);
+    connections_init(&b->connections);
     map_init(&b->polls);
     map_init(&b->pollers.table);
     list_init(&b->pollers.groups);
@@ -163,6 +165,8 @@ broker_stop_leading(struct broker *b)
     if (!b->is_leading)
         return;
     parked_drop(b);
+    connections_drop(b, NULL);
+    b->is_awaiting_gateways = false;
     authz_drop_keys(b);
     scan_windows_drop(b);
     broker_recovery_cancel(b);
@@ -231,6 +235,12 @@ fire(struct broker *b, struct timer *timer)
     case TIMER_EXPIRY:
         if (!expiry_delete_unused(b, timer->owner))
             expiry_step(b, timer->owner);
+        break;
+    case TIMER_LIFETIME:
+        temporary_check(b, timer->owner);
+        break;
+    case TIMER_CLIENT_ID:
+        connection_retry(b, timer->owner);
         break;
     case TIMER_PRODUCERS:
         producers_expire(b, timer->owner);
@@ -382,6 +392,7 @@ handle_closed(struct broker *b, struct client *c, struct signal *signal)
         client_gone(b, c, signal->frames_sent);
         dispatch(b, lq);
     } else {
+        connection_closed(b, &signal->rpc);
         poll_forget(b, &signal->rpc);
         parked_forget(b, signal->rpc.origin, &signal->rpc.conn);
     }
@@ -395,7 +406,7 @@ handle_closed(struct broker *b, struct client *c, struct signal *signal)
 static bool
 is_for_role(const struct client *c, enum rpc_kind kind)
 {
-    if (kind == RPC_REFUSED)
+    if (kind == RPC_REFUSED || (kind == RPC_LOGOUT && c->is_link))
         return true;
     if (c->role == ROLE_PUBLISHER)
         return kind == RPC_PUBLISH;
@@ -455,7 +466,10 @@ handle_request(struct broker *b, struct client *c, struct request *r)
             capacity_handle(b, c, r);
         return;
     case RPC_LOGOUT:
-        logout_handle(b, c, r);
+        if (c->is_link)
+            temporary_close_link(b, c, r);
+        else
+            logout_handle(b, c, r);
         return;
     case RPC_ADMIN:
         authz_actor(b, c, &b->actor);

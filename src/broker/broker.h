@@ -126,6 +126,8 @@ struct queue_spec {
     enum queue_tier tier;
     struct login_secret logins[ROLE_COUNT];
     uint64_t settings[SETTING_COUNT];
+    /* Allows a reserved name (base/reserved_name.h). Only the broker itself sets this. */
+    bool may_be_reserved;
 };
 /* Creates a queue, and stores in *ret_batch the number of the batch that contains the
  * change. The change is committed when broker_committed_batch() reaches that number.

@@ -11,6 +11,7 @@
 #include "broker/outbox.h"
 #include "broker/producer.h"
 #include "broker/session.h"
+#include "broker/temporary.h"
 #include "broker/timer.h"
 
 #include <assert.h>
@@ -201,6 +202,8 @@ client_free(struct broker *b, struct client *c)
     client_share_remove(c);
     client_set_presettled_bytes(b, c, 0);
     c->lq->used_ms = b->clock.time_ms;
+    if (c->is_link)
+        temporary_check_soon(b, c->lq);
     timer_cancel(b, &c->push);
     parked_forget_client(b, c);
     if (list_is_linked(&c->in_copy))

@@ -13,6 +13,8 @@
 #include "broker/operate.h"
 #include "queue/bulk.h"
 #include "queue/dedup.h"
+#include "queue/metadata_fields.h"
+#include "queue/topic.h"
 
 #include <assert.h>
 
@@ -246,15 +248,26 @@ expire_one_by_one(struct broker *b, struct leader_queue *lq)
 
 /* --- Queues --- */
 
+/* Returns true if an AMQP link has created the topic, and nobody has given it an archive since. */
+static bool
+is_disposable_topic(const struct queue *q)
+{
+    return q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 &&
+           metadata_attribute(metadata_slice(q->metadata), METADATA_AUTO_CREATED).size >
+               0;
+}
+
 bool
 expiry_delete_unused(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     uint64_t batch;
-    if (q->topic != NULL || q->is_dedicated)
-        /* Topics and dedicated queues are never deleted for being unused, even if they
-         * inherited the setting from holdfast.conf. */
+    if (q->is_dedicated || (q->topic != NULL && !is_disposable_topic(q)))
+        /* These are never deleted for being unused, even if they inherited the setting from
+         * holdfast.conf. */
         return false;
+    if (q->topic != NULL && q->topic->subscription_count > 0)
+        lq->used_ms = b->clock.time_ms;
     if (q->counts.messages > 0 || q->session_order.count > 0 ||
         !list_is_empty(&lq->clients) || lq->poll_count > 0)
         lq->used_ms = b->clock.time_ms;

@@ -13,6 +13,7 @@
 #include "broker/backfill.h"
 #include "broker/filter_pace.h"
 #include "broker/internal.h"
+#include "broker/subscriber.h"
 #include "queue/message_source.h"
 #include "queue/subscription.h"
 #include "queue/tenant.h"
@@ -50,7 +51,8 @@ prefetch_after(const struct topic *t, uint32_t index)
  * lq->matches. Returns the number of steps, which exceeds FILTER_STEPS_MAX if the result is
  * incomplete. */
 static uint64_t
-match_filters(struct leader_queue *lq,
+match_filters(const struct broker *b,
+              struct leader_queue *lq,
               const struct blob *body,
               const struct message_fields *requested,
               const struct labels *labels)
@@ -68,8 +70,10 @@ match_filters(struct leader_queue *lq,
         prefetch_after(t, i);
         if (sub->fields.position.is_behind)
             continue;
-        if (predicate_matches(
-                sub->is_compiled ? sub->predicate : subscription_predicate(sub), &view))
+        if (predicate_matches(sub->is_compiled ? sub->predicate
+                                               : subscription_predicate(sub),
+                              &view) &&
+            !subscriber_rejects_publisher(b, sub))
             lq->matches[sub->fields.slot / 8] |= (uint8_t)(1u << sub->fields.slot % 8);
     }
     uint64_t steps = view.steps;
@@ -100,7 +104,7 @@ check_filters(const struct broker *b,
     if (filter_pace_wait_ms(tenant->publish_filter_pace_ns, now_ms) > 0 &&
         has_filters(t))
         return FAILURE_FILTER_RATE;
-    uint64_t steps = match_filters(leader_queue_of(lq->queue), publish->body,
+    uint64_t steps = match_filters(b, leader_queue_of(lq->queue), publish->body,
                                    &publish->fields, &labels);
     bool is_exhausted = steps > FILTER_STEPS_MAX;
     uint64_t free_steps = (uint64_t)publish->body->size * FREE_STEPS_PER_BYTE +
@@ -230,7 +234,7 @@ fanout_publish(struct broker *b,
     if (p->fields.received_ms < t->last_ms)
         p->fields.received_ms = t->last_ms;
     if (lq->matched_body != body)
-        (void)match_filters(lq, body, &p->fields, labels);
+        (void)match_filters(b, lq, body, &p->fields, labels);
     lq->matched_body = NULL;
     p->order = leave_full_ones_behind(b, lq);
     p->envelope = write_envelope(envelope, t->end.sequence, labels);

@@ -30,6 +30,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/client_share.c src/broker/client_share.h \
 	src/broker/clock.c src/broker/clock.h \
 	src/broker/compaction.c \
+	src/broker/connection.c src/broker/connection.h \
 	src/broker/copy.c src/broker/copy.h \
 	src/broker/dead_letters.c src/broker/dead_letters.h \
 	src/broker/delay.c src/broker/delay.h \
@@ -77,8 +78,10 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/settle.c src/broker/settle.h \
 	src/broker/stats.c src/broker/stats.h \
 	src/broker/storage_quota.c src/broker/storage_quota.h \
+	src/broker/subscriber.c src/broker/subscriber.h \
 	src/broker/subscription_budget.c src/broker/subscription_budget.h \
 	src/broker/task.c src/broker/task.h \
+	src/broker/temporary.c src/broker/temporary.h \
 	src/broker/timer.c src/broker/timer.h \
 	src/broker/topics.c src/broker/topics.h \
 	src/broker/transaction.c src/broker/transaction.h \

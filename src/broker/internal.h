@@ -27,6 +27,7 @@
 #include "broker/batch.h"
 #include "broker/broker.h"
 #include "broker/clock.h"
+#include "broker/connection.h"
 #include "broker/disk_space.h"
 #include "broker/dispatch.h"
 #include "broker/events.h"
@@ -289,6 +290,7 @@ struct broker {
     struct map clients;
     /* Caches the result of the last client_find(). May be NULL. */
     struct client *last_client;
+    struct connections connections;
     struct map polls;
     struct pollers pollers;
     struct access_keys *keys;   /* The parsed access keys (broker/authz.h), or NULL. */
@@ -326,6 +328,7 @@ struct broker {
     uint8_t has_ipv4;
     bool is_leading;
     bool is_output_paused;
+    bool is_awaiting_gateways; /* See broker_await_gateways(). */
     /* If set, tasks and subscription catch-up are suspended (broker_set_quiet()). */
     bool is_quiet;
     /* True if the disks have no space for the log to grow (broker_set_disk_space()). */

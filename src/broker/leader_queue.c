@@ -15,6 +15,7 @@
 #include "broker/session.h"
 #include "broker/stats.h"
 #include "broker/task.h"
+#include "broker/temporary.h"
 #include "broker/timer.h"
 
 #include <assert.h>
@@ -90,6 +91,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     ack_timeouts_begin(b, lq);
     notifications_schedule(b, lq);
     expiry_schedule(b, lq);
+    temporary_check_soon(b, lq);
     producers_begin(b, lq);
     task_runners_begin(b, lq);
     catch_ups_begin(b, lq);

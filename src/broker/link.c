@@ -10,31 +10,84 @@
 #include "broker/client_share.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
+#include "broker/metadata.h"
 #include "broker/outbox.h"
 #include "broker/quota.h"
 #include "broker/session.h"
+#include "broker/subscriber.h"
+#include "broker/temporary.h"
+#include "broker/topics.h"
 
 #include <string.h>
 
 /* Settings for automatically created queues, used if the node's defaults are 0. */
-#define AUTO_DELIVERIES  5
-#define AUTO_UNUSED_SECS 86400
+#define AUTO_DELIVERIES        5
+#define AUTO_UNUSED_SECS       86400
+#define DURABLE_RETENTION_SECS (14 * 86400)
+#define DURABLE_UNUSED_SECS    (30 * 86400)
+/* Replies are charged to the responder, so a requester that never reads them must not be able to
+ * use up the responder's quota. */
+#define TEMPORARY_MEMORY_BYTES (64u << 20)
 
-/* Creates a queue on first use. Returns 0 or an error code. */
-static unsigned
-create(struct broker *b, struct slice name, uint16_t options)
+static void
+set_unless_configured(uint64_t *settings, enum setting_id id, uint64_t value)
 {
-    struct queue_spec spec = {.name = name, .tier = TIER_STANDARD};
+    if (settings[id] == 0)
+        settings[id] = value;
+}
+
+/* Changes the node's defaults into the settings of a queue or topic that a link creates. */
+static void
+adjust_settings(struct slice name, uint16_t options, uint64_t *settings)
+{
+    if (!(options & LINK_STANDARD_OUTCOMES))
+        settings[SETTING_ON_REJECT] = POLICY_DISCARD;
+    set_unless_configured(settings, SETTING_DELETE_UNUSED_SECS, AUTO_UNUSED_SECS);
+    if (name_is_topic(name))
+        settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
+    else
+        set_unless_configured(settings, SETTING_MAX_DELIVERIES, AUTO_DELIVERIES);
+    if (name_is_reserved(name))
+        settings[SETTING_DELETE_UNUSED_SECS] =
+            name_is_durable(name) ? DURABLE_UNUSED_SECS : 0;
+    if (name_is_durable(name)) {
+        set_unless_configured(settings, SETTING_RETENTION_SECS, DURABLE_RETENTION_SECS);
+        set_unless_configured(settings, SETTING_DLQ_RETENTION_SECS,
+                              DURABLE_RETENTION_SECS);
+    }
+    if (name_is_temporary(name))
+        settings[SETTING_MAX_MESSAGES_MEMORY] =
+            min_u64(settings[SETTING_MAX_MESSAGES_MEMORY], TEMPORARY_MEMORY_BYTES);
+}
+
+static unsigned
+create_topic(struct broker *b, const struct queue_spec *spec)
+{
+    struct bytes map = {0};
+    unsigned code = broker_create_topic(b, spec);
+    if (code != 0 || name_is_reserved(spec->name))
+        return code;
+    metadata_put(&map, &(struct metadata_entry){METADATA_ATTRIBUTE,
+                                                slice_from_text(METADATA_AUTO_CREATED),
+                                                slice_from_text("AMQP")});
+    (void)broker_metadata_store(b, state_queue_by_name(b->state, spec->name),
+                                slice_of(map.data, map.size));
+    bytes_fini(&map);
+    return 0;
+}
+
+unsigned
+link_create(struct broker *b, struct slice name, uint16_t options)
+{
+    struct queue_spec spec = {
+        .name = name, .tier = TIER_STANDARD, .may_be_reserved = true};
     uint64_t batch;
     if (b->has_memory_pressure)
         return FAILURE_NO_MEMORY;
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
-    if (!(options & LINK_STANDARD_OUTCOMES))
-        spec.settings[SETTING_ON_REJECT] = POLICY_DISCARD;
-    if (spec.settings[SETTING_MAX_DELIVERIES] == 0)
-        spec.settings[SETTING_MAX_DELIVERIES] = AUTO_DELIVERIES;
-    if (spec.settings[SETTING_DELETE_UNUSED_SECS] == 0)
-        spec.settings[SETTING_DELETE_UNUSED_SECS] = AUTO_UNUSED_SECS;
+    adjust_settings(name, options, spec.settings);
+    if (name_is_topic(name))
+        return create_topic(b, &spec);
     enum status status = broker_create_queue(b, &spec, &batch);
     if (status == ST_OK)
         return 0;
@@ -79,8 +132,13 @@ link_check_target(struct broker *b,
         return FAILURE_DLQ_PERMISSION;
     if (!is_still_permitted(b, link, role))
         return FAILURE_DENIED;
+    if (role == ROLE_PUBLISHER && name_is_subscriber(name))
+        return FAILURE_NOT_OWNER;
+    if (found == NULL && name_is_reserved(name))
+        return name_is_topic(name) ? FAILURE_NO_TOPIC : FAILURE_NO_QUEUE;
     if (found == NULL && name_is_topic(name))
-        return FAILURE_NO_TOPIC;
+        return link->may_create && (link->options & LINK_JMS_TOPICS) ? 0
+                                                                     : FAILURE_NO_TOPIC;
     /* Most links must not create a queue with the name of a topic. The address is probably a mistake, and the queue would
      * take the messages of clients that reach the topic by its plain name. */
     if (found == NULL && !link->may_share_topic_name &&
@@ -95,7 +153,8 @@ link_create_target(struct broker *b, const struct link_fields *link)
     if (!link->may_create)
         return FAILURE_NO_QUEUE;
     broker_set_actor(b, &link->actor);
-    unsigned code = create(b, slice_of(link->name, link->name_size), link->options);
+    unsigned code =
+        link_create(b, slice_of(link->name, link->name_size), link->options);
     broker_set_actor(b, NULL);
     return code;
 }
@@ -137,11 +196,38 @@ capacity_of(const struct client *c)
                : max;
 }
 
+/* Creates or finds the queue of a link that does not simply name one, and leaves that queue's name
+ * in link.name of the login. Returns 0 or an error code. */
+static unsigned
+prepare_node(struct broker *b, struct request *login)
+{
+    struct login_fields *fields = login->login;
+    struct slice name = slice_of(fields->link.name, fields->link.name_size);
+    if (fields->node.request == NODE_LOOK_UP)
+        return subscriber_look_up(b, fields);
+    if (fields->node.request == NODE_NAMED) {
+        bool is_foreign = fields->role == ROLE_SUBSCRIBER && name_is_reserved(name) &&
+                          !temporary_is_owner(b, name, &login->rpc);
+        return is_foreign ? FAILURE_NOT_OWNER : 0;
+    }
+    /* A link that is rejected must not create its queue. */
+    unsigned code = admit(b, tenant_of_key(b->state, fields->link.key, NULL));
+    if (code != 0)
+        return code;
+    broker_set_actor(b, &fields->link.actor);
+    code = fields->node.request == NODE_TEMPORARY ? temporary_create(b, login)
+                                                  : subscriber_prepare(b, login);
+    broker_set_actor(b, NULL);
+    return code;
+}
+
 void
 link_attach(struct broker *b, struct request *login)
 {
     struct leader_queue *lq = NULL;
-    unsigned code = find_lq(b, &login->login->link, login->login->role, &lq);
+    unsigned code = prepare_node(b, login);
+    if (code == 0)
+        code = find_lq(b, &login->login->link, login->login->role, &lq);
     if (code == 0 && login->login->role == ROLE_SUBSCRIBER && lq->queue->topic != NULL)
         code = FAILURE_IS_TOPIC;
     if (code != 0) {

@@ -29,9 +29,14 @@ unsigned link_check_target(struct broker *b,
                            enum login_role role,
                            const struct queue *found);
 
-/* Creates the missing queue of a link that has passed link_check_target(), if the link may create
+/* Creates the missing queue or topic of a link that has passed link_check_target(), if the link may create
  * it. Returns 0 or an error code. */
 unsigned link_create_target(struct broker *b, const struct link_fields *link);
+
+/* Creates the queue or topic with this stored name, with the settings that suit a link with the
+ * given options (rpc/link_options.h). The name may be reserved. The broker's current actor becomes
+ * the owner. Returns 0 or an error code. */
+unsigned link_create(struct broker *b, struct slice name, uint16_t options) MUST_USE;
 
 /* Attaches a link, and creates its queue if that is allowed and necessary. Takes
  * ownership of login and replies to it. */

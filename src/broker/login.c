@@ -34,6 +34,10 @@ login_handle(struct broker *b, struct request *r)
         rpc_free(&r->rpc);
         return;
     }
+    if (r->login->node.request == NODE_CONNECTION) {
+        connection_log_in(b, r);
+        return;
+    }
     if (r->login->link.name_size > 0) {
         link_attach(b, r);
         return;
@@ -86,6 +90,9 @@ check(struct broker *b, struct client *c, const struct request *r)
         return FAILURE_ADMIN_COPY;
     if (!authz_allow_role(b, client_credential(c), c->lq->queue->name, c->role))
         return FAILURE_DENIED;
+    if (c->role == ROLE_SUBSCRIBER &&
+        name_is_reserved(slice_from_text(c->lq->queue->name)))
+        return FAILURE_NOT_OWNER;
     unsigned code = check_session(b, c, login);
     if (code != 0)
         return code;

@@ -64,14 +64,28 @@ operate_is_queue_name(struct slice name)
     return !name_is_topic(name) && check_name(name) == ST_OK;
 }
 
+/* Returns true if the record concerns a queue that ends with its clients' connections. */
+static bool
+is_transient(const struct broker *b, const struct record *record)
+{
+    if (record->type == RECORD_QUEUE_CREATE)
+        return name_is_transient(record->create.name);
+    const struct queue *q = state_queue(b->state, record->queue);
+    return q != NULL && name_is_transient(slice_from_text(q->name));
+}
+
 uint64_t
 operate_apply(struct broker *b, const struct record *record)
 {
+    /* A configuration change delays all output until the other nodes have applied it. Clients
+     * create temporary queues too often for that, and AMQP does not need the wait. */
+    bool is_config = !is_transient(b, record);
     uint64_t timestamp_ms = batch_begin(b, true);
     audit_record(b, record);
     state_apply_record(b->state, record, timestamp_ms);
     batch_add(b, NULL, record);
-    batch_set_config(b);
+    if (is_config)
+        batch_set_config(b);
     return batch_open_number(b);
 }
 
@@ -149,8 +163,8 @@ operate_check_queue(const struct broker *b, const struct queue_spec *spec)
     if (!b->is_leading)
         return ST_NOTLEADER;
     enum status status = check_name(spec->name);
-    if (status != ST_OK)
-        return status;
+    if (status != ST_OK || (name_is_reserved(spec->name) && !spec->may_be_reserved))
+        return ST_INVALID;
     if (state_queue_by_name(s, spec->name) != NULL)
         return ST_EXISTS;
     if (s->queue_count >= LIMIT_QUEUES || !operate_has_queue_ids(b, 1))

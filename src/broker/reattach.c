@@ -173,8 +173,13 @@ broker_reattach(struct broker *b, struct reattach *attach)
 {
     struct rpc_msg *rpc = &attach->rpc;
     const struct queue *q = state_queue(b->state, attach->state.login_token.queue);
-    if (q == NULL || client_find(b, rpc->origin, rpc->conn) != NULL ||
-        !restore_client(b, leader_queue_of(q), attach))
+    /* Only the registration of an AMQP connection has no queue. */
+    bool is_restored = attach->state.login_token.queue == 0
+                           ? connection_reattach(b, attach)
+                           : q != NULL &&
+                                 client_find(b, rpc->origin, rpc->conn) == NULL &&
+                                 restore_client(b, leader_queue_of(q), attach);
+    if (!is_restored)
         outbox_close_unknown(b, rpc, batch_required_for_read(b));
     rpc_free(rpc);
 }
@@ -182,6 +187,7 @@ broker_reattach(struct broker *b, struct reattach *attach)
 void
 broker_await_gateways(struct broker *b, bool is_awaiting)
 {
+    b->is_awaiting_gateways = is_awaiting;
     LIST_FOREACH (node, &b->state->queues)
         sessions_await(b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)),
                        is_awaiting);
@@ -195,6 +201,7 @@ broker_close_origin(struct broker *b, uint16_t origin)
 {
     reply_log_close_origin(b, origin);
     parked_forget(b, origin, NULL);
+    connections_drop(b, &origin);
     LIST_FOREACH (in_state, &b->state->queues) {
         struct leader_queue *lq =
             leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));

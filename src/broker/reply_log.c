@@ -58,6 +58,15 @@ origin_is_paused(struct broker *b, uint16_t origin)
     return o != NULL && o->is_paused;
 }
 
+uint64_t
+origin_gateway(const struct broker *b, uint16_t origin)
+{
+    for (size_t i = 0; origin != 0 && i < BROKER_ORIGINS; i++)
+        if (b->origins[i].number == origin)
+            return b->origins[i].gateway;
+    return 0;
+}
+
 void
 origin_set_paused(struct broker *b, uint16_t origin, bool is_paused)
 {

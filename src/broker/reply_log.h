@@ -50,6 +50,8 @@ struct origin {
 
 /* Returns true if a gateway has this origin number and deliveries to it are paused. */
 bool origin_is_paused(struct broker *b, uint16_t origin);
+/* Returns the id of the gateway with this origin number, or 0 if there is no such gateway. */
+uint64_t origin_gateway(const struct broker *b, uint16_t origin);
 /* Sets the paused flag of the gateway with this origin number. The caller must update
  * that gateway's clients and long polls. */
 void origin_set_paused(struct broker *b, uint16_t origin, bool is_paused);

@@ -21,9 +21,11 @@ enum timer_kind {
     TIMER_PAGE_IN,        /* Queue: the next page-in step is due. */
     TIMER_COMPACT,        /* Queue: the next compaction step is due. */
     TIMER_REVOKE,         /* Queue: the search for revoked leases goes on. */
+    TIMER_LIFETIME,       /* Queue with a reserved name: its lifetime is checked. */
     TIMER_PUSH,           /* Client: live statistics are due. */
     TIMER_SECRET,         /* Broker: the previous secret of an access key expires. */
     TIMER_RESTRICTION,    /* Consumer: its restriction ends. */
+    TIMER_CLIENT_ID,      /* Connection: it tries again to get its client id. */
     TIMER_POLL,           /* Long poll: the wait times out. */
     TIMER_SCAN,           /* Scan window: data has arrived, or a check is due. */
     TIMER_PARKED,         /* Broker: the parked requests are handled again. */

@@ -30,6 +30,10 @@
     X(MODIFIED, 0x27, "modified:list")                                                 \
     X(SOURCE, 0x28, "source:list")                                                     \
     X(TARGET, 0x29, "target:list")                                                     \
+    X(DELETE_ON_CLOSE, 0x2b, "delete-on-close:list")                                   \
+    X(DELETE_ON_NO_LINKS, 0x2c, "delete-on-no-links:list")                             \
+    X(DELETE_ON_NO_MESSAGES, 0x2d, "delete-on-no-messages:list")                       \
+    X(DELETE_ON_NO_LINKS_OR_MESSAGES, 0x2e, "delete-on-no-links-or-messages:list")     \
     X(COORDINATOR, 0x30, "coordinator:list")                                           \
     X(TRANSACTIONAL_STATE, 0x34, "transactional-state:list")                           \
     X(SASL_MECHANISMS, 0x40, "sasl-mechanisms:list")                                   \

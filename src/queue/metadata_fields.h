@@ -38,6 +38,9 @@
 /* A topic that SNS has created has this attribute. A request cannot reach such a topic by its plain
  * name, because SQS must report that no queue has that name. */
 #define METADATA_CREATED_BY       "createdBy"
+/* A topic that an AMQP link has created on first use has this attribute. Only such a topic is
+ * deleted after delete-unused-secs. */
+#define METADATA_AUTO_CREATED     "autoCreated"
 
 enum metadata_kind {
     METADATA_ATTRIBUTE,

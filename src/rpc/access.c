@@ -4,6 +4,7 @@
 #include "rpc/access.h"
 
 #include "base/mem.h"
+#include "base/reserved_name.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -182,6 +183,16 @@ access_copy_rules(struct access_key *to, const struct access_key *from)
     memcpy(to->patterns, from->patterns, sizeof to->patterns);
 }
 
+/* Returns true if the key may publish to or consume from any queue or topic. */
+static bool
+has_messaging_rule(const struct access_key *key)
+{
+    for (unsigned i = 0; i < key->rule_count; i++)
+        if (key->rules[i].permissions & (ACCESS_PUBLISH | ACCESS_CONSUME))
+            return true;
+    return false;
+}
+
 bool
 access_check(const struct access_key *key,
              struct slice queue,
@@ -190,6 +201,9 @@ access_check(const struct access_key *key,
 {
     const struct slice suffix = slice_from_text(SUBSCRIPTION_DLQ_SUFFIX);
     unsigned granted = access_permissions(key, queue);
+    if ((needed == ACCESS_PUBLISH || needed == ACCESS_CONSUME) &&
+        name_is_reserved(queue))
+        granted = name_is_temporary(queue) && has_messaging_rule(key) ? needed : 0;
     *ret_verdict = (struct access_verdict){.needed = needed,
                                            .denies_queue = (granted & needed) == 0};
     if (queue.size <= suffix.size ||

@@ -187,7 +187,12 @@ struct access_verdict {
 /* Checks whether the access key has any of the permissions in `needed` on the named
  * queue. *ret_verdict receives two results: one for an ordinary queue, and one for the
  * case that the name is a subscription's dead-letter queue. Returns false if access is
- * denied in both cases. */
+ * denied in both cases.
+ *
+ * The patterns of the rules do not decide about publishing to or consuming from a reserved name
+ * (base/reserved_name.h). Both are denied for a subscriber's queue. Both are allowed for a
+ * temporary queue or topic if the key has either permission anywhere. The leader then checks that a
+ * consumer is the owner. */
 bool access_check(const struct access_key *key,
                   struct slice queue,
                   uint8_t needed,

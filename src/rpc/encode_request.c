@@ -85,6 +85,20 @@ code_credit(struct codec *c, struct credit_fields *credit)
 /* --- Requests --- */
 
 static void
+code_node(struct codec *c, struct node_fields *node)
+{
+    if (CODE_UP_TO(c, node->request, NODE_LOOK_UP) == NODE_NAMED)
+        return;
+    CODE_UP_TO(c, node->lifetime, LIFETIME_ON_NO_LINKS_OR_MESSAGES);
+    CODE_ID(c, node->container);
+    CODE(c, node->replaces_connection);
+    CODE(c, node->is_shared);
+    CODE(c, node->is_no_local);
+    code_blob(c, &node->selector);
+    CODE_TEXT(c, node->topic, node->topic_size);
+}
+
+static void
 code_login(struct codec *c, struct login_fields *l)
 {
     CODE_TEXT(c, l->link.name, l->link.name_size);
@@ -96,6 +110,7 @@ code_login(struct codec *c, struct login_fields *l)
     CODE(c, l->link.is_presettled);
     CODE(c, l->link.options);
     code_verdict(c, &l->link.verdict);
+    code_node(c, &l->node);
     code_identity(c, &l->identity);
     CODE(c, l->queue);
     code_bytes(c, l->source, sizeof l->source);

@@ -165,6 +165,7 @@ code_login_reply(struct codec *c, struct login_fields *login)
     CODE(c, login->settings.max_message_bytes);
     CODE(c, login->settings.consumer_timeout_secs);
     CODE(c, login->settings.max_capacity);
+    CODE_TEXT(c, login->node.address, login->node.address_size);
 }
 
 static void

@@ -290,7 +290,17 @@ enum failure_kind {
     X(FAILURE_QUOTA_PUBLISH_BYTES_RATE, 676, FULL,                                     \
       QUOTA_TEXT("max-publish-bytes-rate", "Publish more slowly"))                     \
     X(FAILURE_QUOTA_ADMIN_JOBS, 677, FULL,                                             \
-      QUOTA_TEXT("max-admin-jobs", "Wait for earlier commands to finish"))
+      QUOTA_TEXT("max-admin-jobs", "Wait for earlier commands to finish"))            \
+    /* Temporary queues, topic subscribers and client ids of AMQP */                   \
+    X(FAILURE_CLIENT_ID, 690, REQUEST,                                                 \
+      "Another connection with this access key has the same container id (the JMS "    \
+      "client id). Close that connection, or choose another id.")                      \
+    X(FAILURE_NOT_OWNER, 691, LOGIN,                                                   \
+      "This queue or topic belongs to an AMQP client. Only its own connection may "    \
+      "consume from a temporary queue or topic, and not as a durable subscriber.")     \
+    X(FAILURE_SUBSCRIBER_ACTIVE, 692, CONFLICT,                                        \
+      "The subscription has another consumer. Close that consumer before you change, " \
+      "delete or exclusively use the subscription.")
 /* clang-format on */
 
 #define FAILURE_LINE(name, number, kind, text) name = number,

@@ -14,6 +14,7 @@ src_rpc_librpc_a_SOURCES = \
 	src/rpc/identity.c src/rpc/identity.h \
 	src/rpc/link_options.h \
 	src/rpc/message_history.h \
+	src/rpc/node_fields.h \
 	src/rpc/reattach.h \
 	src/rpc/rpc.c src/rpc/rpc.h \
 	src/rpc/transaction.c src/rpc/transaction.h

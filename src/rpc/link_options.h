@@ -27,6 +27,13 @@ enum link_option {
     LINK_MESSAGE_GROUPS = 1 << 7,
     /* A topic is created on first use, and a consumer may subscribe to it. */
     LINK_JMS_TOPICS = 1 << 8,
+
+    /* The remaining options do not depend on the form of the address. */
+    /* The link has created its temporary queue or topic (broker/temporary.h). */
+    LINK_CREATES_NODE = 1 << 14,
+    /* For a connection's registration (broker/connection.h), no other connection may have the
+     * same client id. */
+    LINK_SOLE_CONNECTION = 1 << 15,
 };
 
 #define LINK_OPTIONS_ALL ((LINK_JMS_TOPICS << 1) - 1)

@@ -110,6 +110,7 @@ rpc_copy(const struct rpc_msg *asked)
     if (asked->kind == RPC_LOGIN) {
         r->login = mem_copy(from->login, sizeof *r->login);
         share(r->login->publish.body);
+        share(r->login->node.selector);
     } else if (asked->kind == RPC_ADMIN) {
         r->admin = mem_copy(from->admin, sizeof *r->admin);
         share(r->admin->publish.body);
@@ -162,6 +163,7 @@ free_request(struct request *r)
         clear_reply(r);
     if (r->rpc.kind == RPC_LOGIN && r->login != NULL) {
         blob_put(r->login->publish.body);
+        blob_put(r->login->node.selector);
         mem_free_secret(r->login);
     } else if (r->rpc.kind == RPC_ADMIN && r->admin != NULL) {
         blob_put(r->admin->publish.body);

@@ -27,6 +27,7 @@
 #include "rpc/error.h"
 #include "rpc/identity.h"
 #include "rpc/message_history.h"
+#include "rpc/node_fields.h"
 
 enum rpc_kind {
     /* Requests to the core thread that return with their reply (struct request): */
@@ -393,8 +394,9 @@ struct login_settings {
 
 struct login_fields {
     /* The parameters for attaching an AMQP link. Of the other fields, such a login uses
-     * only `identity` and `role`. */
+     * only `node`, `identity` and `role`. */
     struct link_fields link;
+    struct node_fields node;
     struct client_identity identity; /* Only used for a consumer. */
     uint32_t queue;                  /* The queue number, derived from the host name. */
     uint8_t source[LOGIN_SOURCE_BYTES]; /* The client's address. */

@@ -90,6 +90,11 @@ export class Connection extends Endpoint {
     return this.#attach(new Sender(), this.rhea.open_sender(`${prefix}/${queue}`), "sender", "target");
   }
 
+  /** Attaches a sender to a target, which is an address or has rhea's fields of a terminus. */
+  senderTo(target) {
+    return this.#attach(new Sender(), this.rhea.open_sender({ target }), "sender", "target");
+  }
+
   /** Attaches a receiver. It has no credit unless the rhea options grant some. */
   receiver(queue, options) {
     const link = new Receiver();

@@ -150,6 +150,11 @@ reply(const struct creation *c, unsigned code)
             command, code, "a %s named '%s%s' already exists",
             command_kind_name(q != NULL ? command_kind_of(command, q) : KIND_QUEUE),
             name, q != NULL ? "" : SUBSCRIPTION_DLQ_SUFFIX);
+    } else if (code == FAILURE_NAME && name_is_reserved(slice_from_text(name))) {
+        command_refuse(command, code,
+                       "cannot create '%.200s': names that begin with '" RESERVED_PREFIX
+                       "' are reserved for the temporary queues and subscribers of AMQP",
+                       name);
     } else if (code == FAILURE_NAME) {
         command_refuse(command, code,
                        "'%.200s' is not a valid %s name: use 1 to %zu characters from "

@@ -29,6 +29,9 @@ put_queue(struct json_writer *w, const struct command *command, const struct que
     live.columns[STATS_DELAYED] -= live.retrying;
     json_put_string(w, "queue", q->name);
     json_put_string(w, "kind", command_kind_name(command_kind_of(command, q)));
+    const char *purpose = reserved_name_purpose(slice_from_text(q->name));
+    if (purpose != NULL)
+        json_put_string(w, "amqp_purpose", purpose);
     json_put_string(w, "tier", q->tier == TIER_DEV ? "dev" : "standard");
     json_put_bool(w, "paused", q->is_paused);
     for (size_t i = 0; i < STATS_COLUMNS; i++)
@@ -85,6 +88,9 @@ handle_queue_list(struct command *command)
                      (unsigned long long)q->counts.in_flight,
                      (unsigned long long)dead_letters_count(s, q),
                      q->is_paused ? ", paused" : "");
+        const char *purpose = reserved_name_purpose(slice_from_text(q->name));
+        if (purpose != NULL)
+            bytes_printf(&command->text, ", %s (AMQP)", purpose);
     }
     json_array_end(&w);
     json_object_end(&w);
@@ -115,6 +121,18 @@ describe_counts(struct command *command, const struct queue *q)
         (unsigned long long)q->counts.paged, (unsigned long long)q->segments.count);
 }
 
+/* Explains a queue or topic that the broker has created for an AMQP client. */
+static void
+describe_purpose(struct command *command, struct slice name)
+{
+    if (reserved_name_purpose(name) == NULL)
+        return;
+    bytes_printf(&command->text, "\n%s (AMQP): deleted %s", reserved_name_purpose(name),
+                 name_is_temporary(name) ? "at the latest when its connection ends"
+                 : name_is_durable(name) ? "when its client unsubscribes"
+                                         : "when its last consumer leaves");
+}
+
 void
 command_reply_show(struct command *command,
                    const struct queue *q,
@@ -127,6 +145,7 @@ command_reply_show(struct command *command,
     put_queue(&w, command, q);
     bytes_printf(&command->text, "%s %s (%s)", command_kind_name(kind),
                  name_plain_text(q->name), q->tier == TIER_DEV ? "dev" : "standard");
+    describe_purpose(command, slice_from_text(q->name));
     if (q->is_paused)
         bytes_printf(&command->text,
                      "\ndelivery is paused: 'queue resume %s' resumes it", q->name);

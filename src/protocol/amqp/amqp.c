@@ -262,7 +262,9 @@ on_reply(struct amqp *a, struct amqp_link *link, const struct request *r)
     else if (r->rpc.kind == RPC_SETTLE)
         amqp_settle_replied(a, link, r);
     else if (r->rpc.kind == RPC_LOGIN)
-        amqp_attach_replied(a, link, &r->reply);
+        amqp_attach_replied(a, link, r);
+    else if (r->rpc.kind == RPC_LOGOUT && r->reply.code == FAILURE_SUBSCRIBER_ACTIVE)
+        amqp_link_fail(a, link, amqp_error_of(r->reply.code));
     if (amqp_link_has_failed(link))
         /* A failed link is detached only when the broker has replied to all its
          * requests, so check again after each reply. */
@@ -283,7 +285,7 @@ on_broker_event(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rp
         amqp_revoke(a, link, &CONTAINER_OF(rpc, struct revocation, rpc)->id);
     else if (rpc->kind == RPC_CLOSE && rpc->is_revoked)
         amqp_link_fail(a, link, amqp_link_denial(link));
-    else if (rpc->kind == RPC_CLOSE)
+    else if (rpc->kind == RPC_CLOSE && !link->is_closing)
         amqp_link_fail(
             a, link,
             AMQP_ERROR_OF(
@@ -309,6 +311,8 @@ deliver(struct stream *s, struct rpc_msg *rpc)
         on_reply(a, link, CONTAINER_OF(rpc, struct request, rpc));
     } else if (is_attached) {
         on_broker_event(a, link, rpc);
+    } else if (rpc_client(rpc->conn) == AMQP_REGISTRATION_CLIENT) {
+        amqp_on_registration(a, rpc);
     } else if (rpc->kind == RPC_CLOSE && rpc_client(rpc->conn) == 0) {
         /* Close silently, because the broker's replies to the pending requests will
          * never arrive. */

@@ -67,6 +67,7 @@ reply_terminus(const struct amqp_link *link, const struct amqp_attach *attach)
         t.default_outcome = amqp_default_outcome(&attach->ours);
         t.outcomes = attach->ours.outcomes;
     }
+    amqp_node_describe(link, attach, &t);
     return t;
 }
 
@@ -123,14 +124,18 @@ send_attach_reply(struct amqp *a,
 }
 
 void
-amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct reply *reply)
+amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct request *r)
 {
+    const struct reply *reply = &r->reply;
+    const struct node_fields *node = &r->login->node;
     struct slice stored = blob_slice(link->attach);
     struct amqp_value performative;
     struct amqp_attach attach;
     /* This cannot fail, because the performative was parsed before. */
     (void)!amqp_read(&stored, &performative);
     (void)read_attach(&performative, &attach);
+    if (node->address_size > 0)
+        attach.ours.address = slice_of(node->address, node->address_size);
     if (link->is_producer)
         link->max_message_bytes = reply->number;
     send_attach_reply(a, link, &attach,
@@ -155,9 +160,11 @@ check_features(const struct amqp_link *link, const struct amqp_attach *attach)
         return AMQP_ERROR_OF("not-implemented", "Transactions are not supported.");
     if (attach->receive_mode != RECEIVE_FIRST && !link->settles_second)
         return AMQP_ERROR_OF("not-implemented", "The rcv-settle-mode must be first.");
-    if (t->is_dynamic)
-        return AMQP_ERROR_OF("not-implemented", "Dynamic nodes are not supported.");
+    if (t->is_dynamic && link->node_request != NODE_TEMPORARY)
+        return AMQP_ERROR_OF("not-implemented",
+                             "A dynamic node must not have an address.");
     if (t->distribution_mode.type != AMQP_NULL &&
+        link->node_request != NODE_SUBSCRIBE &&
         !amqp_is_text(&t->distribution_mode, "move"))
         return AMQP_ERROR_OF("invalid-field", "The distribution-mode must be move.");
     if (t->is_malformed)
@@ -174,6 +181,9 @@ resolve(const struct amqp_attach *attach,
 {
     struct amqp_error address_error = amqp_address_parse(
         attach->ours.address, attach->ours.capabilities & AMQP_CAP_TOPIC, ret_address);
+    link->node_request = amqp_node_resolve(attach, ret_address);
+    if (link->node_request == NODE_TEMPORARY || link->node_request == NODE_LOOK_UP)
+        address_error = AMQP_NO_ERROR;
     link->options = ret_address->options;
     link->is_topic = ret_address->is_topic;
     link->settles_second = attach->receive_mode == RECEIVE_SECOND &&
@@ -202,7 +212,8 @@ amqp_link_denial(const struct amqp_link *link)
 static bool
 is_permitted(const struct amqp *a, struct amqp_link *link, struct slice name)
 {
-    if (a->identity.id_size == 0)
+    /* Only the broker knows the topic of a subscriber that a link looks up. */
+    if (a->identity.id_size == 0 || link->node_request == NODE_LOOK_UP)
         return true;
     amqp_renew_keys(a->context);
     const struct access_key *key =
@@ -241,6 +252,8 @@ send_broker_login(struct amqp *a,
                   struct slice name,
                   struct slice performative)
 {
+    if (amqp_node_needs_registration(link, attach))
+        amqp_register(a);
     struct request *r = amqp_link_request(a, link, RPC_LOGIN, slice_of(NULL, 0), 0);
     if (r == NULL)
         return;
@@ -261,6 +274,7 @@ send_broker_login(struct amqp *a,
     fields->may_share_topic_name = may_share_topic_name(a, link, attach, name);
     fields->is_presettled = link->is_presettled;
     fields->options = link->options;
+    amqp_node_fill_login(a, link, attach, r->login);
     /* A presettled message needs no acknowledgement, so it counts against its queue's
      * limits until the broker learns that it was sent. A link with presettled
      * deliveries must therefore report each one that it sends. */

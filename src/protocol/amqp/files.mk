@@ -5,6 +5,7 @@ src_protocol_amqp_libamqp_a_SOURCES = \
 	src/protocol/amqp/amqp.c src/protocol/amqp/amqp.h \
 	src/protocol/amqp/attach.c \
 	src/protocol/amqp/consumer.c \
+	src/protocol/amqp/container.c \
 	src/protocol/amqp/encode.c src/protocol/amqp/encode.h \
 	src/protocol/amqp/error.c src/protocol/amqp/error.h \
 	src/protocol/amqp/filters.c src/protocol/amqp/filters.h \
@@ -13,6 +14,7 @@ src_protocol_amqp_libamqp_a_SOURCES = \
 	src/protocol/amqp/link.c \
 	src/protocol/amqp/login.c \
 	src/protocol/amqp/message.c src/protocol/amqp/message.h \
+	src/protocol/amqp/node.c \
 	src/protocol/amqp/outcome.c \
 	src/protocol/amqp/producer.c \
 	src/protocol/amqp/session.c \

@@ -72,7 +72,12 @@ amqp_send_open(struct amqp *a)
     amqp_put_string(f.out, slice_from_text("Holdfast"));
     amqp_put_symbol(f.out, "version");
     amqp_put_string(f.out, slice_from_text(version_text()));
-    amqp_end(f.out, properties, 4);
+    if (a->is_duplicate) {
+        /* This property tells the client that a close frame with the reason follows. */
+        amqp_put_symbol(f.out, "amqp:connection-establishment-failed");
+        amqp_put_bool(f.out, true);
+    }
+    amqp_end(f.out, properties, a->is_duplicate ? 6 : 4);
     amqp_frame_end(&f, 10);
 }
 
@@ -187,6 +192,21 @@ amqp_settle(struct amqp *a, const struct amqp_link *link, uint32_t id, uint8_t o
 
 /* --- Closing --- */
 
+/* Appends an error whose info map names the container id as the invalid field. JMS clients turn it
+ * into an InvalidClientIDException. */
+static void
+put_container_error(struct bytes *out, struct amqp_error error)
+{
+    size_t list = amqp_begin_list(out, AMQP_ERROR);
+    amqp_put_symbol(out, error.condition);
+    amqp_put_string(out, slice_from_text(error.text));
+    size_t info = amqp_begin_map(out);
+    amqp_put_symbol(out, "invalid-field");
+    amqp_put_symbol(out, "container-id");
+    amqp_end(out, info, 2);
+    amqp_end(out, list, 3);
+}
+
 void
 amqp_close(struct amqp *a, enum ending ending, struct amqp_error error)
 {
@@ -202,7 +222,10 @@ amqp_close(struct amqp *a, enum ending ending, struct amqp_error error)
     LIST_FOREACH (node, &a->due)
         amqp_send_settled(a, CONTAINER_OF(node, struct amqp_session, in_due));
     struct amqp_frame f = amqp_frame_begin(a, NULL, AMQP_CLOSE);
-    put_error(f.out, error);
+    if (a->is_duplicate)
+        put_container_error(f.out, error);
+    else
+        put_error(f.out, error);
     amqp_frame_end(&f, 1);
 }
 

@@ -10,6 +10,8 @@
  *   login.c     SASL and revalidation of the access key
  *   session.c   open, begin, flow, end, close, dispatch of other performatives
  *   attach.c    address and permission checks, the attach reply
+ *   node.c      dynamic nodes and topic subscribers
+ *   container.c unique client ids, the connection's registration with the leader
  *   producer.c  incoming transfers and their outcomes
  *   consumer.c  outgoing transfers: credit, windows, drain
  *   outcome.c   outcomes of outgoing transfers
@@ -35,7 +37,11 @@
 
 /* The capabilities that the server offers in its open frame, and in an attach reply if the
  * client desires them. JMS clients refuse to use a feature whose capability is missing. */
-#define AMQP_OFFERED_CAPABILITIES (AMQP_CAP_DELAYED_DELIVERY)
+#define AMQP_OFFERED_CAPABILITIES                                                      \
+    (AMQP_CAP_SOLE_CONNECTION | AMQP_CAP_SHARED_SUBS | AMQP_CAP_DELAYED_DELIVERY)
+
+/* The client index of a connection's registration with the leader. Links have lower indexes. */
+#define AMQP_REGISTRATION_CLIENT (RPC_CLIENTS - 1)
 
 /* A connection passes through HEADER, SASL, HEADER, OPENING and OPEN. Without SASL, it
  * skips the first two phases. */
@@ -102,6 +108,10 @@ struct amqp_link {
     bool is_detached;
     uint16_t options; /* A mask of enum link_option. */
     bool is_topic;    /* True if the address names a topic. */
+    enum node_request node_request : 8;
+    /* True if closing the link deletes its temporary queue or durable subscriber. */
+    bool deletes_node;
+    bool is_closing; /* True once the broker was asked for that deletion. */
     bool is_producer;
     bool is_presettled;
     bool settles_second; /* True if the rcv-settle-mode is "second". */
@@ -198,6 +208,9 @@ struct amqp {
     char client_library[IDENTITY_LIBRARY_BYTES + 1];
     uint32_t
         desired_capabilities; /* The AMQP_CAP_* bits from the client's open frame. */
+    struct uuid container;    /* See node_fields.container. */
+    bool is_registered;       /* True once the connection has sent its registration. */
+    bool is_duplicate;        /* True if the leader has rejected the container id. */
     uint32_t max_frame_bytes; /* The size limit for frames to the client. */
     /* The interval between heartbeats to the client, or 0 if the client does not want
      * any. */
@@ -276,9 +289,47 @@ void amqp_on_attach(struct amqp *a,
 
 /* Completes or rejects an attach when the broker has replied to the link's login. */
 void
-amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct reply *reply);
+amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
 /* Returns the error for a link that its access key does not permit. */
 struct amqp_error amqp_link_denial(const struct amqp_link *link);
+
+/* --- node.c --- */
+
+/* Returns what the attach asks the broker for. `address` is the parsed address of the attach. For
+ * NODE_TEMPORARY and NODE_LOOK_UP, the attach has no address, and this function replaces it. */
+enum node_request amqp_node_resolve(const struct amqp_attach *attach,
+                                    struct amqp_address *address);
+/* Returns true if the connection must call amqp_register() before the link logs in. */
+bool amqp_node_needs_registration(const struct amqp_link *link,
+                                  const struct amqp_attach *attach);
+/* Completes a login whose link.name is the name from the link's address. */
+void amqp_node_fill_login(const struct amqp *a,
+                          struct amqp_link *link,
+                          const struct amqp_attach *attach,
+                          struct login_fields *login);
+/* Adds the properties of a dynamic node or a subscriber to the terminus of the attach reply. */
+void amqp_node_describe(const struct amqp_link *link,
+                        const struct amqp_attach *attach,
+                        struct amqp_terminus *reply);
+/* Asks the broker to delete the link's queue if closing the link has that effect. Returns true if
+ * the client's detach must then wait for the broker's reply, and be parsed again. */
+bool amqp_node_close(struct amqp *a, struct amqp_link *link);
+
+/* --- container.c --- */
+
+/* Returns a cryptographic digest of the connection's access key, `scope` and `text`. scope may be
+ * NULL. */
+struct uuid
+amqp_digest(const struct amqp *a, const struct uuid *scope, struct slice text);
+/* Replies to a valid open frame. If the client wants a unique container id, the reply and all
+ * further input wait for the leader's decision. */
+void amqp_accept_open(struct amqp *a,
+                      struct slice container_id,
+                      const struct amqp_value *properties);
+/* Registers the connection with the leader, unless it is already registered. */
+void amqp_register(struct amqp *a);
+/* Handles an RPC message for AMQP_REGISTRATION_CLIENT. */
+void amqp_on_registration(struct amqp *a, const struct rpc_msg *rpc);
 
 /* --- producer.c --- */
 

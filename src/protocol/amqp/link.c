@@ -58,7 +58,7 @@ static uint32_t
 next_client(struct amqp *a)
 {
     do /* At most LIMIT_AMQP_LINKS ids are in use. */
-        a->last_client = a->last_client % (RPC_CLIENTS - 1) + 1;
+        a->last_client = a->last_client % (AMQP_REGISTRATION_CLIENT - 1) + 1;
     while (amqp_index_find(&a->links, a->last_client) != NULL);
     return a->last_client;
 }

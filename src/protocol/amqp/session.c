@@ -52,8 +52,9 @@ read_library(struct amqp *a, struct amqp_value properties)
 static void
 on_open(struct amqp *a, struct amqp_fields *f)
 {
-    IDENTITY_SET(a->client_name, text_of(amqp_next(f))); /* container-id */
-    amqp_skip(f, 1);                                     /* hostname */
+    struct slice container_id = text_of(amqp_next(f));
+    IDENTITY_SET(a->client_name, container_id);
+    amqp_skip(f, 1); /* hostname */
     uint32_t frame_bytes = amqp_next_uint(f, UINT32_MAX);
     /* channel-max is irrelevant, because the server never initiates a session. */
     amqp_skip(f, 1);
@@ -63,7 +64,8 @@ on_open(struct amqp *a, struct amqp_fields *f)
     amqp_skip(f, 3); /* The locales and offered-capabilities. */
     struct amqp_value desired = amqp_next(f);
     a->desired_capabilities = amqp_capabilities_read(&desired);
-    read_library(a, amqp_next(f));
+    struct amqp_value properties = amqp_next(f);
+    read_library(a, properties);
     if (frame_bytes < AMQP_MIN_FRAME_BYTES)
         /* Every peer must accept frames of this size. */
         frame_bytes = AMQP_MIN_FRAME_BYTES;
@@ -78,9 +80,7 @@ on_open(struct amqp *a, struct amqp_fields *f)
         amqp_close(a, ENDING_REFUSED, amqp_error_of(FAILURE_QUOTA_CONNECTIONS));
         return;
     }
-    amqp_send_open(a);
-    a->phase = AMQP_PHASE_OPEN;
-    a->stream->is_authenticated = true;
+    amqp_accept_open(a, container_id, &properties);
 }
 
 static void
@@ -275,7 +275,7 @@ on_detach(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
     uint32_t handle = amqp_need_uint(f);
     bool is_closed = amqp_next_bool(f);
     struct amqp_link *link = need_link(a, session, handle, f);
-    if (link == NULL)
+    if (link == NULL || (is_closed && amqp_node_close(a, link)))
         return;
     if (!link->is_detached)
         amqp_send_detach(a, link, is_closed);

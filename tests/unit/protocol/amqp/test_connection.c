@@ -114,7 +114,7 @@ static const char *const refusals[][2] = {
     {"no _ _ _ TARGET([a10d7175657565732f64656d6f0078])", "*invalid-field*"},
     {"no _ _ _ COORDINATOR()", "*not-implemented*"},
     {"no _ 1 _ TARGET('queues/demo')", "*not-implemented*"},
-    {"yes _ _ SOURCE(_ _ _ _ yes)", "*not-implemented*"},
+    {"yes _ _ SOURCE('queues/demo' _ _ _ yes)", "*not-implemented*"},
     {"yes _ _ SOURCE('queues/demo' _ _ _ _ _ #copy#)", "*invalid-field*"},
     {"yes _ _ SOURCE('queues/demo' _ _ _ _ _ _ {#a# 'b'})", "*not-implemented*"},
 };

@@ -1,0 +1,64 @@
+/* Defines the names of the queues and topics that the broker creates for AMQP links (decision
+ * 130). Clients and operators cannot create a queue or topic with such a name, so the name alone
+ * tells every node and thread which rules apply. The functions take stored names
+ * (base/topic_name.h), and any thread may call them. */
+#ifndef HF_BASE_RESERVED_NAME_H
+#define HF_BASE_RESERVED_NAME_H
+
+#include "base/topic_name.h"
+
+#define RESERVED_PREFIX        "_amqp."
+#define TEMPORARY_QUEUE_PREFIX RESERVED_PREFIX "temp."
+#define TEMPORARY_TOPIC_PREFIX RESERVED_PREFIX "temp-topic."
+/* The queues of non-durable and durable subscribers to a topic. */
+#define SUBSCRIBER_PREFIX      RESERVED_PREFIX "sub."
+#define DURABLE_PREFIX         RESERVED_PREFIX "durable."
+
+static inline bool
+name_is_reserved(struct slice name)
+{
+    return slice_begins_with(name_plain(name), RESERVED_PREFIX);
+}
+
+/* Returns true for a temporary queue or temporary topic. */
+static inline bool
+name_is_temporary(struct slice name)
+{
+    return slice_begins_with(name, TEMPORARY_QUEUE_PREFIX) ||
+           slice_begins_with(name, TOPIC_NAME_PREFIX TEMPORARY_TOPIC_PREFIX);
+}
+
+/* Returns true for the queue of a durable subscriber. */
+static inline bool
+name_is_durable(struct slice name)
+{
+    return slice_begins_with(name, DURABLE_PREFIX);
+}
+
+/* Returns true for the queue of a durable or non-durable subscriber. */
+static inline bool
+name_is_subscriber(struct slice name)
+{
+    return slice_begins_with(name, SUBSCRIBER_PREFIX) || name_is_durable(name);
+}
+
+/* Returns true for a queue or topic that cannot outlive its clients' connections. */
+static inline bool
+name_is_transient(struct slice name)
+{
+    return name_is_temporary(name) || slice_begins_with(name, SUBSCRIBER_PREFIX);
+}
+
+/* Returns a static text that tells operators the purpose of a reserved name, or NULL for any other
+ * name. */
+static inline const char *
+reserved_name_purpose(struct slice name)
+{
+    if (name_is_temporary(name))
+        return "temporary";
+    if (name_is_durable(name))
+        return "durable subscriber";
+    return name_is_subscriber(name) ? "non-durable subscriber" : NULL;
+}
+
+#endif

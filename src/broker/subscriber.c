@@ -1,0 +1,194 @@
+/* Creates, reuses and replaces the queues of topic subscribers. */
+#include "broker/subscriber.h"
+
+#include "broker/authz.h"
+#include "broker/client.h"
+#include "broker/internal.h"
+#include "broker/link.h"
+#include "broker/outbox.h"
+#include "broker/temporary.h"
+#include "broker/topics.h"
+
+#include <string.h>
+
+/* A subscription with the no-local filter has this text and its container digest as its notes. */
+#define NO_LOCAL       "no-local "
+#define NO_LOCAL_BYTES (sizeof NO_LOCAL - 1 + UUID_TEXT_SIZE)
+
+static struct slice
+no_local_notes(const struct uuid *container, char notes[NO_LOCAL_BYTES])
+{
+    uuid_format(container, mempcpy(notes, NO_LOCAL, sizeof NO_LOCAL - 1));
+    return slice_of(notes, NO_LOCAL_BYTES);
+}
+
+bool
+subscriber_rejects_publisher(const struct broker *b, const struct subscription *sub)
+{
+    const struct rpc_msg *from = b->batches.current_request.rpc;
+    char notes[NO_LOCAL_BYTES];
+    if (from == NULL || !name_is_subscriber(sub->fields.queue))
+        return false;
+    const struct uuid *container =
+        connection_container(b, connection_id(b, from->origin, from->conn));
+    return container != NULL &&
+           slice_equal(sub->fields.options.notes, no_local_notes(container, notes));
+}
+
+/* The leader decides for each message whether a subscription receives it only if the subscription
+ * has a filter. The no-local filter therefore needs a selector, even one that is always true. */
+static struct subscription_options
+options_of(const struct node_fields *node, char notes[NO_LOCAL_BYTES])
+{
+    struct subscription_options options = {.form = FORM_NATIVE};
+    if (node->selector != NULL || node->is_no_local) {
+        options.language = FILTER_JMS_SELECTOR;
+        options.filter = node->selector != NULL ? blob_slice(node->selector)
+                                                : slice_from_text("TRUE");
+    }
+    if (node->is_no_local)
+        options.notes = no_local_notes(&node->container, notes);
+    return options;
+}
+
+static bool
+has_options(const struct subscription *sub, const struct subscription_options *options)
+{
+    return sub != NULL && sub->fields.options.language == options->language &&
+           slice_equal(sub->fields.options.filter, options->filter) &&
+           slice_equal(sub->fields.options.notes, options->notes);
+}
+
+bool
+subscriber_has_consumers(const struct leader_queue *lq, const struct client *except)
+{
+    LIST_FOREACH (node, &lq->clients) {
+        const struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+        if (c != except && c->consumer != NULL && !c->is_paused)
+            return true;
+    }
+    return false;
+}
+
+/* Closes the queue's consumers in favor of a new link with the same name, as section 2.6.1 of the
+ * AMQP standard requires. The old link is usually on a connection that the client has abandoned.
+ * Returns FAILURE_SUBSCRIBER_ACTIVE if it is on the same connection as the new link, or else 0. */
+static unsigned
+take_over(struct broker *b, struct leader_queue *lq, const struct rpc_msg *from)
+{
+    LIST_FOREACH (node, &lq->clients) {
+        const struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+        if (c->origin == from->origin &&
+            rpc_connection(c->id) == rpc_connection(from->conn))
+            return FAILURE_SUBSCRIBER_ACTIVE;
+    }
+    LIST_FOREACH_SAFE (node, &lq->clients) {
+        struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+        if (!c->is_link)
+            continue;
+        outbox_close(b, c, batch_required_for_read(b));
+        client_gone(b, c, c->delivered);
+        dispatch_soon(b, lq);
+    }
+    return 0;
+}
+
+/* Checks the request without changing anything, so that a bad request cannot destroy an existing
+ * subscriber. Returns 0 or an error code. */
+static unsigned
+check(struct broker *b,
+      const struct request *login,
+      const struct subscription_options *options)
+{
+    const struct link_fields *link = &login->login->link;
+    const struct node_fields *node = &login->login->node;
+    struct slice name = slice_of(link->name, link->name_size);
+    struct slice topic = slice_of(node->topic, node->topic_size);
+    char text[STORED_NAME_BYTES + 1] = "";
+    memcpy(text, topic.data, topic.size);
+    if (!name_is_subscriber(name) || !name_is_topic(topic))
+        return FAILURE_NAME;
+    if (!authz_allow_role(b, (struct credential){link->key, link->generation}, text,
+                          ROLE_SUBSCRIBER))
+        return FAILURE_DENIED;
+    if (state_queue_by_name(b->state, topic) == NULL &&
+        (!link->may_create || name_is_reserved(topic)))
+        return FAILURE_NO_TOPIC;
+    if (name_is_reserved(topic) &&
+        (name_is_durable(name) || !temporary_is_owner(b, topic, &login->rpc)))
+        return FAILURE_NOT_OWNER;
+    struct predicate *p = predicate_compile(options->language, options->filter, NULL);
+    predicate_put(p);
+    return p == NULL ? FAILURE_TOPIC_FILTER : 0;
+}
+
+/* Creates the topic if it is missing, and then creates or replaces the queue and its
+ * subscription. Returns 0 or an error code. */
+static unsigned
+create(struct broker *b,
+       const struct login_fields *login,
+       const struct subscription_options *options)
+{
+    struct slice name = slice_of(login->link.name, login->link.name_size);
+    struct slice topic = slice_of(login->node.topic, login->node.topic_size);
+    uint64_t batch;
+    unsigned code = 0;
+    if (state_queue_by_name(b->state, topic) == NULL)
+        code = link_create(b, topic, login->link.options);
+    if (code != 0)
+        return code;
+    const struct queue *old = state_queue_by_name(b->state, name);
+    if (old != NULL && b->is_full)
+        return FAILURE_NO_DISK_SPACE;
+    if (old != NULL)
+        (void)!broker_delete_queue(b, name, &batch);
+    code = link_create(b, name, login->link.options);
+    if (code != 0)
+        return code;
+    code = broker_bind(b, state_queue_by_name(b->state, topic), name, options, 0);
+    if (code != 0)
+        (void)!broker_delete_queue(b, name, &batch);
+    return code;
+}
+
+unsigned
+subscriber_prepare(struct broker *b, struct request *login)
+{
+    struct link_fields *link = &login->login->link;
+    const struct node_fields *node = &login->login->node;
+    char notes[NO_LOCAL_BYTES];
+    const struct subscription_options options = options_of(node, notes);
+    unsigned code = check(b, login, &options);
+    if (code != 0)
+        return code;
+    if (link->name_size == sizeof SUBSCRIBER_PREFIX - 1)
+        temporary_append_random(b, link);
+    struct slice name = slice_of(link->name, link->name_size);
+    const struct queue *q = state_queue_by_name(b->state, name);
+    if (q == NULL || temporary_has_ended(b, leader_queue_of(q)))
+        return create(b, login->login, &options);
+    if (!node->is_shared)
+        code = take_over(b, leader_queue_of(q), &login->rpc);
+    const struct queue *topic =
+        state_queue_by_name(b->state, slice_of(node->topic, node->topic_size));
+    if (code != 0 || has_options(subscription_find(topic, name), &options))
+        return code;
+    return subscriber_has_consumers(leader_queue_of(q), NULL)
+               ? FAILURE_SUBSCRIBER_ACTIVE
+               : create(b, login->login, &options);
+}
+
+unsigned
+subscriber_look_up(const struct broker *b, struct login_fields *login)
+{
+    struct slice name = slice_of(login->link.name, login->link.name_size);
+    if (!name_is_durable(name) || state_queue_by_name(b->state, name) == NULL)
+        return FAILURE_NO_SUBSCRIPTION;
+    const struct subscription *sub = subscription_first_of(b->state, name);
+    /* The client must be able to unsubscribe after the topic was deleted. */
+    struct slice topic =
+        sub == NULL ? name : name_plain(slice_from_text(sub->topic->name));
+    login->node.address_size = (uint16_t)topic.size;
+    memcpy(login->node.address, topic.data, topic.size);
+    return 0;
+}

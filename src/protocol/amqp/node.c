@@ -1,0 +1,217 @@
+/* Handles the links whose queue the broker creates or finds for them: dynamic nodes (section 3.5.3)
+ * and the topic subscribers of the JMS mapping (broker/temporary.h, broker/subscriber.h).
+ *
+ * A subscriber is durable if its source is durable, and shared if its source has the capability
+ * "shared". The link name is the subscription name. Qpid JMS appends "|" and further text to it, so
+ * that each link to a shared subscriber has its own name. A link without a source looks up a
+ * durable subscriber. Closing a link to a durable subscriber deletes the subscriber, and merely
+ * detaching the link does not. */
+#include "protocol/amqp/internal.h"
+
+#include <ctype.h>
+#include <string.h>
+
+/* The maximum lengths of the client id and the subscription name within a queue's name. */
+#define SHOWN_CLIENT_BYTES 24
+#define SHOWN_NAME_BYTES   40
+
+#define ENCODED_COPY         "\xa3\4copy"
+#define ENCODED_NEVER        "\xa3\5never"
+/* A map with the key "lifetime-policy" and an empty list that has the given descriptor. */
+#define ENCODED_POLICY(code) "\xc1\x16\2\xa3\17lifetime-policy\0\x53" code "\x45"
+
+_Static_assert(sizeof DURABLE_PREFIX + SHOWN_CLIENT_BYTES + SHOWN_NAME_BYTES + 2 +
+                       UUID_TEXT_SIZE <=
+                   LIMIT_QUEUE_NAME_BYTES,
+               "the name of a subscriber's queue must be valid");
+
+/* --- Dynamic nodes --- */
+
+/* Returns the lifetime policy in the dynamic-node-properties, or the standard's default. */
+static enum node_lifetime
+lifetime_of(const struct amqp_terminus *t)
+{
+    struct amqp_fields f = amqp_fields_of(&t->dynamic_properties);
+    while (f.left > 0 && !f.is_bad) {
+        struct amqp_value key = amqp_next(&f);
+        uint8_t policy = amqp_next(&f).descriptor;
+        if (amqp_is_text(&key, "lifetime-policy") && policy >= AMQP_DELETE_ON_CLOSE &&
+            policy <= AMQP_DELETE_ON_NO_LINKS_OR_MESSAGES)
+            return (enum node_lifetime)(policy - AMQP_DELETE_ON_CLOSE);
+    }
+    return LIFETIME_ON_CLOSE;
+}
+
+static struct amqp_value
+encode_lifetime(enum node_lifetime lifetime)
+{
+    static const char maps[][sizeof ENCODED_POLICY("\x2b")] = {
+        ENCODED_POLICY("\x2b"), ENCODED_POLICY("\x2c"), ENCODED_POLICY("\x2d"),
+        ENCODED_POLICY("\x2e")};
+    return (struct amqp_value){.type = AMQP_MAP,
+                               .encoded = slice_of(maps[lifetime], sizeof maps[0] - 1)};
+}
+
+/* --- Names --- */
+
+/* Appends up to max_bytes of a client's text and a dot. Replaces the characters that a queue name
+ * cannot have. */
+static char *
+put_shown(char *at, struct slice text, size_t max_bytes)
+{
+    for (size_t i = 0; i < text.size && i < max_bytes; i++) {
+        uint8_t c = text.data[i];
+        *at++ = (c < 0x80 && isalnum(c)) || c == '-' ? (char)c : '_';
+    }
+    *at++ = '.';
+    return at;
+}
+
+/* Stores the name of a durable or shared subscriber's queue in `fields`. The final digest makes the
+ * name unique. The texts before it only help operators to recognize the queue. */
+static void
+name_subscriber(const struct amqp *a,
+                const struct amqp_attach *attach,
+                const char *prefix,
+                struct link_fields *fields)
+{
+    bool is_lookup = attach->ours.descriptor == AMQP_UNDESCRIBED;
+    uint32_t capabilities =
+        is_lookup ? attach->desired_capabilities : attach->ours.capabilities;
+    struct slice name = attach->name.data;
+    const uint8_t *bar = memchr(name.data, '|', name.size);
+    bool is_global = (capabilities & AMQP_CAP_GLOBAL) ||
+                     (is_lookup && bar != NULL &&
+                      slice_equal(slice_of(bar, (size_t)(slice_end(name) - bar)),
+                                  slice_from_text("|global")));
+    if (bar != NULL && (is_global || (capabilities & AMQP_CAP_SHARED)))
+        name.size = (size_t)(bar - name.data);
+    struct uuid digest = amqp_digest(a, is_global ? NULL : &a->container, name);
+    char *at = stpcpy(fields->name, prefix);
+    at = put_shown(at, slice_from_text(is_global ? "global" : a->client_name),
+                   SHOWN_CLIENT_BYTES);
+    at = put_shown(at, name, SHOWN_NAME_BYTES);
+    uuid_format(&digest, at);
+    fields->name_size = (uint16_t)(at + UUID_TEXT_SIZE - fields->name);
+}
+
+/* --- Attach and detach --- */
+
+enum node_request
+amqp_node_resolve(const struct amqp_attach *attach, struct amqp_address *address)
+{
+    const struct amqp_terminus *t = &attach->ours;
+    /* The caller rejects a dynamic terminus whose address has a form without link options. */
+    if (t->is_dynamic && address->options != 0) {
+        /* A consumer cannot receive from a topic directly, so a dynamic source is a queue. */
+        bool is_topic = attach->is_producer &&
+                        (t->capabilities & (AMQP_CAP_TEMPORARY_TOPIC | AMQP_CAP_TOPIC));
+        const char *prefix = is_topic ? TOPIC_NAME_PREFIX TEMPORARY_TOPIC_PREFIX
+                                      : TEMPORARY_QUEUE_PREFIX;
+        *address =
+            (struct amqp_address){.options = LINK_OPTIONS_ALL | LINK_CREATES_NODE,
+                                  .is_topic = is_topic,
+                                  .name_size = (uint16_t)strlen(prefix)};
+        memcpy(address->name, prefix, address->name_size);
+        return NODE_TEMPORARY;
+    }
+    if (attach->is_producer)
+        return NODE_NAMED;
+    if (t->descriptor == AMQP_UNDESCRIBED) {
+        *address = (struct amqp_address){.options = LINK_OPTIONS_ALL};
+        return NODE_LOOK_UP;
+    }
+    return address->is_topic && (address->options & LINK_JMS_TOPICS) ? NODE_SUBSCRIBE
+                                                                     : NODE_NAMED;
+}
+
+bool
+amqp_node_needs_registration(const struct amqp_link *link,
+                             const struct amqp_attach *attach)
+{
+    if (link->node_request == NODE_TEMPORARY)
+        return lifetime_of(&attach->ours) != LIFETIME_ON_CLOSE;
+    return link->node_request == NODE_SUBSCRIBE && attach->ours.filters.is_no_local;
+}
+
+static void
+fill_subscriber(const struct amqp *a,
+                const struct amqp_attach *attach,
+                struct login_fields *login)
+{
+    const struct amqp_terminus *t = &attach->ours;
+    struct node_fields *node = &login->node;
+    node->topic_size = login->link.name_size;
+    memcpy(node->topic, login->link.name, node->topic_size);
+    node->is_shared = t->capabilities & AMQP_CAP_SHARED;
+    node->is_no_local = t->filters.is_no_local;
+    if (t->filters.selector.size > 0)
+        node->selector = blob_copy(t->filters.selector);
+    if (t->durable != 0 || node->is_shared) {
+        name_subscriber(a, attach, t->durable != 0 ? DURABLE_PREFIX : SUBSCRIBER_PREFIX,
+                        &login->link);
+        return;
+    }
+    login->link.name_size = sizeof SUBSCRIBER_PREFIX - 1;
+    memcpy(login->link.name, SUBSCRIBER_PREFIX, login->link.name_size);
+}
+
+void
+amqp_node_fill_login(const struct amqp *a,
+                     struct amqp_link *link,
+                     const struct amqp_attach *attach,
+                     struct login_fields *login)
+{
+    login->node.request = link->node_request;
+    login->node.container = a->container;
+    if (link->node_request == NODE_TEMPORARY)
+        login->node.lifetime = lifetime_of(&attach->ours);
+    else if (link->node_request == NODE_SUBSCRIBE)
+        fill_subscriber(a, attach, login);
+    else if (link->node_request == NODE_LOOK_UP)
+        name_subscriber(a, attach, DURABLE_PREFIX, &login->link);
+    link->deletes_node =
+        link->node_request == NODE_TEMPORARY
+            ? login->node.lifetime == LIFETIME_ON_CLOSE
+            : name_is_durable(slice_of(login->link.name, login->link.name_size));
+}
+
+void
+amqp_node_describe(const struct amqp_link *link,
+                   const struct amqp_attach *attach,
+                   struct amqp_terminus *reply)
+{
+    const struct amqp_terminus *asked = &attach->ours;
+    reply->capabilities |=
+        asked->capabilities &
+        (link->is_topic ? AMQP_CAP_TEMPORARY_TOPIC : AMQP_CAP_TEMPORARY_QUEUE);
+    if (link->node_request == NODE_TEMPORARY) {
+        reply->is_dynamic = true;
+        reply->dynamic_properties = encode_lifetime(lifetime_of(asked));
+    }
+    if (link->node_request != NODE_SUBSCRIBE && link->node_request != NODE_LOOK_UP)
+        return;
+    reply->descriptor = AMQP_SOURCE;
+    reply->capabilities |=
+        link->node_request == NODE_LOOK_UP
+            ? AMQP_CAP_TOPIC
+            : asked->capabilities & (AMQP_CAP_SHARED | AMQP_CAP_GLOBAL);
+    reply->filters = asked->filters;
+    reply->distribution_mode = (struct amqp_value){
+        .type = AMQP_SYMBOL, .encoded = slice_from_text(ENCODED_COPY)};
+    if (!link->deletes_node)
+        return;
+    reply->durable = link->node_request == NODE_LOOK_UP ? 1 : asked->durable;
+    reply->expiry_policy = (struct amqp_value){
+        .type = AMQP_SYMBOL, .encoded = slice_from_text(ENCODED_NEVER)};
+}
+
+bool
+amqp_node_close(struct amqp *a, struct amqp_link *link)
+{
+    if (!link->deletes_node || link->is_closing || amqp_link_has_failed(link))
+        return false;
+    link->is_closing = true;
+    (void)amqp_link_request(a, link, RPC_LOGOUT, slice_of(NULL, 0), 0);
+    return amqp_must_await_replies(a);
+}

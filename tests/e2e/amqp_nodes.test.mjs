@@ -1,0 +1,230 @@
+// Tests temporary queues and topics, JMS topic subscribers and unique client ids on a cluster. The attach frames are those
+// that Qpid JMS sends.
+import assert from "node:assert/strict";
+import { after, afterEach, before, test } from "node:test";
+import rhea from "rhea";
+import { Connection } from "./amqp.mjs";
+import { Cluster, until } from "./lib.mjs";
+
+const SOLE = { desired_capabilities: ["sole-connection-for-container"] };
+const NO_LOCAL = { "no-local": rhea.types.wrap_described([], 0x468c00000003) };
+const opened = [];
+let cluster, leader, follower, alice, bob;
+
+async function findLeader(not) {
+  const id = await cluster.waitLeader(not);
+  leader = cluster.info.nodes[id - 1];
+  follower = cluster.info.nodes.find((n) => n.id !== id && n.id !== not);
+}
+
+const ctl = (...args) => cluster.ctl(leader.id, ...args);
+const newKey = (id, rule) => ({ id, secret: ctl("key", "create", id, "--allow", rule).secret });
+const queueNames = () => ctl("queue", "list").queues.map((q) => q.queue);
+const deleted = (name) => until(() => !queueNames().some((q) => q.includes(name)));
+const drained = async (receiver) => (await receiver.drain()).map((m) => (m.delivery.accept(), m.body));
+const topic = (address, fields = {}) => ({ address, ...fields, capabilities: ["topic", ...(fields.capabilities ?? [])] });
+const subscribe = (connection, address, fields, name) => connection.receiver("", { source: topic(address, fields), name });
+const durable = (connection, address, name, fields) => subscribe(connection, address, { durable: 2, expiry_policy: "never", distribution_mode: "copy", ...fields }, name);
+const consume = (connection, source) => connection.receiver("", { source });
+
+async function open(options = {}, node = follower) {
+  const connection = await Connection.open(node.amqp, options);
+  opened.push(connection);
+  if (connection.rhea.properties["amqp:connection-establishment-failed"]) throw new Error(await connection.ended());
+  return connection;
+}
+
+/** Creates a dynamic node. `policy` is the descriptor of a lifetime policy. */
+async function temporary(connection, capability = "temporary-queue", policy = 0x2b) {
+  const properties = { "lifetime-policy": rhea.types.wrap_described([], policy) };
+  const link = await connection.senderTo({ dynamic: true, dynamic_node_properties: properties, capabilities: [capability] });
+  return Object.assign(link, { address: link.rhea.remote.attach.target.address });
+}
+
+async function publish(connection, target, ...messages) {
+  const sender = await connection.senderTo(target);
+  for (const message of messages) await sender.send(typeof message === "string" ? { body: message } : message);
+  await sender.close();
+}
+
+/** Attaches a link without a source. rhea would replace a missing source with an empty one, so the field is removed afterwards. */
+function lookUp(connection, name, options) {
+  const attached = connection.receiver("", { name, ...options });
+  connection.rhea.find_receiver((link) => link.name === name && !link.remote.attach).local.attach.source = null;
+  return attached;
+}
+
+function detach(link) {
+  link.rhea.detach();
+  return link.ended();
+}
+
+before(async () => {
+  cluster = await Cluster.up();
+  await findLeader();
+  alice = newKey("alice", "news*:publish,consume");
+  bob = newKey("bob", "news*:publish,consume");
+});
+afterEach(() => opened.splice(0).forEach((connection) => connection.end()));
+after(() => cluster?.down());
+
+// --- Temporary queues and topics ---
+
+test("any key can reply to a temporary queue, but only its own connection can consume", async () => {
+  const owner = await open({ key: alice });
+  const replies = await temporary(owner);
+  await publish(await open({ key: bob }, leader), replies.address, "pong");
+  for (const key of [alice, newKey("everything", "*:consume"), undefined]) {
+    for (const address of [replies.address, `queues/${replies.address}`]) await assert.rejects(consume(await open({ key }), address), /unauthorized-access/);
+  }
+  await assert.rejects(temporary(await open({ key: newKey("viewer", "*:inspect") })), /unauthorized-access/);
+  assert.deepEqual(await drained(await consume(owner, replies.address)), ["pong"]);
+  assert.equal(ctl("queue", "show", replies.address).amqp_purpose, "temporary");
+  const audit = JSON.stringify(ctl("admin", "events", JSON.stringify({ cmd: "audit", count: 1000 })));
+  assert.ok(audit.includes("key.create") && !audit.includes("_amqp"), audit);
+
+  assert.match(await replies.close(), /without an error/);
+  await assert.rejects(owner.senderTo(replies.address), /not-found/);
+  assert.throws(() => ctl("queue", "create", replies.address), ({ stdout, stderr }) => /reserved/.test(stdout + stderr));
+});
+
+test("temporary queues count against the key's quota until their connection ends", async () => {
+  const key = newKey("small", "work:publish");
+  ctl("key", "set", "small", "max-queues=1");
+  const first = await open({ key });
+  const { address } = await temporary(first, "temporary-queue", 0x2d);
+  await publish(first, address, "unread");
+  await assert.rejects(temporary(first), /max-queues/);
+  first.end();
+  await deleted(address);
+  await temporary(await open({ key }));
+});
+
+test("a lifetime policy keeps a temporary queue after the link that created it", async () => {
+  const connection = await open();
+  const [untilNoLinks, untilEmpty] = [await temporary(connection, "temporary-queue", 0x2c), await temporary(connection, "temporary-queue", 0x2d)];
+  const receiver = await consume(connection, untilNoLinks.address);
+  await untilEmpty.send({ body: "kept" });
+  await untilNoLinks.close();
+  await untilEmpty.close();
+  await publish(connection, untilNoLinks.address, "late");
+  assert.deepEqual(await drained(receiver), ["late"]);
+  await receiver.close();
+  await deleted(untilNoLinks.address);
+  assert.deepEqual(await drained(await consume(connection, untilEmpty.address)), ["kept"]);
+  await deleted(untilEmpty.address);
+});
+
+test("a temporary topic has subscribers only on its own connection", async () => {
+  const [owner, other] = [await open({ key: alice }), await open({ key: bob })];
+  const { address } = await temporary(owner, "temporary-topic");
+  const subscribers = [await consume(owner, address), await consume(owner, address)];
+  await assert.rejects(consume(other, address), /unauthorized-access/);
+  await assert.rejects(durable(owner, address, "d"), /unauthorized-access/);
+  await publish(other, address, "both");
+  for (const subscriber of subscribers) assert.deepEqual(await drained(subscriber), ["both"]);
+  owner.end();
+  await deleted("_amqp.");
+});
+
+// --- Topic subscribers ---
+
+test("a non-durable subscriber gets the messages that match its filters while it is attached", async () => {
+  const [local, remote] = [await open({ key: alice }), await open({ key: bob }, leader)];
+  await publish(remote, topic("news1"), "before");
+  assert.equal(ctl("topic", "show", "news1").settings["archive-max-bytes"], 0);
+  const all = await subscribe(local, "news1");
+  const foreign = await subscribe(local, "news1", { filter: NO_LOCAL });
+  const red = await subscribe(local, "news1", { filter: rhea.filter.selector("color = 'red'") });
+  await publish(local, topic("news1"), { body: "local", application_properties: { color: "red" } });
+  await publish(remote, topic("news1"), "remote");
+  assert.deepEqual([await drained(all), await drained(foreign), await drained(red)], [["local", "remote"], ["remote"], ["local"]]);
+  await assert.rejects(subscribe(local, "secrets"), /unauthorized-access/);
+  await local.close();
+  await deleted("_amqp.sub.");
+});
+
+test("a durable subscriber belongs to its key and client id until it unsubscribes", async () => {
+  const connection = await open({ key: alice, container_id: "app" });
+  await detach(await durable(connection, "news2", "audit"));
+  await publish(connection, topic("news2"), "kept");
+  for (const options of [{ key: bob, container_id: "app" }, { key: alice, container_id: "other" }]) {
+    await assert.rejects(lookUp(await open(options), "audit"), /not-found/);
+  }
+  const queue = queueNames().find((name) => name.startsWith("_amqp.durable.app.audit."));
+  await assert.rejects(consume(await open(), queue), /unauthorized-access/);
+  await assert.rejects((await open()).senderTo(queue), /unauthorized-access/);
+  await assert.rejects(durable(connection, "news2", "audit", { filter: rhea.filter.selector("(") }), /invalid-field/);
+
+  const later = await open({ key: alice, container_id: "app" }, leader);
+  const subscriber = await durable(later, "news2", "audit");
+  assert.deepEqual(await drained(subscriber), ["kept"]);
+  await detach(subscriber);
+  const found = await lookUp(await open({ key: alice, container_id: "app" }), "audit");
+  assert.equal(found.rhea.remote.attach.source.address, "news2");
+  assert.match(await found.close(), /without an error/);
+  assert.ok(!queueNames().includes(queue));
+});
+
+test("a durable subscriber with another selector or topic replaces the old one", async () => {
+  const connection = await open({ container_id: "changing" });
+  const old = await durable(connection, "news3", "d");
+  for (const [address, fields] of [["news3", { filter: rhea.filter.selector("TRUE") }], ["news4", {}]]) {
+    await publish(connection, topic("news3"), "old");
+    const subscriber = await durable(await open({ container_id: "changing" }), address, "d", fields);
+    await publish(connection, topic(address), "new");
+    assert.deepEqual(await drained(subscriber), ["new"]);
+  }
+  assert.match(await old.ended(), /detach-forced/);
+  assert.equal(queueNames().filter((name) => name.startsWith("_amqp.durable.changing.")).length, 1);
+});
+
+test("a shared subscriber cannot be changed or deleted while it has another consumer", async () => {
+  const shared = { capabilities: ["shared", "global"] };
+  const [one, two] = [await open({ key: alice }), await open({ key: alice }, leader)];
+  const consumers = [await durable(one, "news5", "s|global", shared), await durable(two, "news5", "s|global2", shared)];
+  await publish(one, topic("news5"), "once");
+  assert.deepEqual([await drained(consumers[0]), await drained(consumers[1])], [["once"], []]);
+  await assert.rejects(durable(two, "news6", "s|global3", shared), /resource-locked/);
+  const unsubscribe = async () => (await lookUp(await open({ key: alice }), "s|global", { desired_capabilities: ["shared", "global"] })).close();
+  assert.match(await unsubscribe(), /resource-locked/);
+  for (const consumer of consumers) await detach(consumer);
+  assert.match(await unsubscribe(), /without an error/);
+  await deleted("_amqp.durable.global.");
+});
+
+// --- Client ids and failures ---
+
+test("a client id is unique in the cluster for one access key", async () => {
+  const first = await open({ ...SOLE, key: alice, container_id: "only" });
+  await open({ ...SOLE, key: bob, container_id: "only" });
+  await assert.rejects(open({ ...SOLE, key: alice, container_id: "only" }, leader), /invalid-field/);
+  assert.deepEqual(opened.at(-1).rhea.error.info, { "invalid-field": "container-id" });
+  first.end();
+  const second = await open({ ...SOLE, key: alice, container_id: "only" }, leader);
+  await open({ ...SOLE, key: alice, container_id: "only", properties: { "sole-connection-enforcement-policy": 1 } });
+  assert.match(await second.ended(), /resource-locked/);
+});
+
+test("the death of the leader ends only the queues and client ids of its own connections", async () => {
+  const [lost, survivor] = [await open({ ...SOLE, container_id: "lost" }, leader), await open({ ...SOLE, container_id: "survivor" })];
+  const [gone, kept, unlinked] = [await temporary(lost), await temporary(survivor), await temporary(survivor, "temporary-queue", 0x2d)];
+  await unlinked.send({ body: "unlinked" });
+  await unlinked.close();
+  await subscribe(lost, "news7", { capabilities: ["shared"] }, "v|volatile1");
+  await durable(lost, "news7", "d");
+  const subscriber = await subscribe(survivor, "news7");
+  await cluster.command("kill", String(leader.id));
+  await findLeader(leader.id);
+
+  const again = await open({ ...SOLE, container_id: "lost" });
+  await deleted(gone.address);
+  await deleted("_amqp.sub.lost.");
+  await publish(again, topic("news7"), "after");
+  await publish(again, kept.address, "reply");
+  assert.deepEqual(await drained(await durable(again, "news7", "d")), ["after"]);
+  assert.deepEqual(await drained(subscriber), ["after"]);
+  assert.deepEqual(await drained(await consume(survivor, kept.address)), ["reply"]);
+  assert.deepEqual(await drained(await consume(survivor, unlinked.address)), ["unlinked"]);
+  await assert.rejects(open({ ...SOLE, container_id: "survivor" }), /invalid-field/);
+});
