@@ -96,13 +96,15 @@ enum broken {
     BROKEN_SCOPE, /* A task moves messages that were dead-lettered after its start. */
     /* A task skips messages that were dead-lettered just before its start. */
     BROKEN_BEHIND,
-    BROKEN_RATE,   /* The steps of a task run 50 ms early. */
-    BROKEN_CANCEL, /* A cancelled task loses its count of moved messages. */
-    BROKEN_RESUME, /* A new leader does not resume tasks. */
-    BROKEN_CREDIT, /* An AMQP link has one credit too many. */
-    BROKEN_UNSEEN, /* The last delivery of an AMQP link is not counted. */
-    BROKEN_TAKE,   /* A presettled delivery is sent before the commit. */
-    BROKEN_TTL,    /* A time to live is doubled. */
+    BROKEN_RATE,           /* The steps of a task run 50 ms early. */
+    BROKEN_CANCEL,         /* A cancelled task loses its count of moved messages. */
+    BROKEN_RESUME,         /* A new leader does not resume tasks. */
+    BROKEN_CREDIT,         /* An AMQP link has one credit too many. */
+    BROKEN_UNSEEN,         /* The last delivery of an AMQP link is not counted. */
+    BROKEN_TAKE,           /* A presettled delivery is sent before the commit. */
+    BROKEN_TEMPORARY_LEAK, /* A new leader never deletes an inherited temporary queue. */
+    BROKEN_TEMPORARY_EARLY, /* A new leader does not wait for the queue's owner. */
+    BROKEN_TTL,             /* A time to live is doubled. */
     /* Only the leader stores the text with which a consumer explains why it failed to
      * process a message. */
     BROKEN_REASON,

@@ -138,6 +138,8 @@ check_link_released(struct sim *s, const struct state *state, uint64_t began_ms)
 void
 links_reported(struct sim *s, const struct sim_conn *conn, const struct rpc_msg *rpc)
 {
+    if (s->clients[conn->client].link.has_temporary_queue)
+        return;
     if (rpc->kind == RPC_DELIVERY)
         reported_delivery(s, conn, CONTAINER_OF(rpc, struct delivery, rpc));
     if (rpc->kind == RPC_REVOCATION &&
@@ -181,6 +183,7 @@ links_finish(struct sim *s, const struct state *state)
 {
     const struct queue *q = state_queue_by_name(state, slice_from_text(LINKS_QUEUE));
     check_link_released(s, state, 0);
+    temporary_finish(s, state);
     for (unsigned long long number = 1; number <= s->linked_count; number++) {
         const struct linked *m = links_message(s, number);
         const struct message *found = sim_find_message(q, &m->id);

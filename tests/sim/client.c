@@ -230,6 +230,8 @@ wake(struct sim *s, struct sim_client *c)
         admin_wake(s, c);
     } else if (c->kind == CLIENT_PULL) {
         pull_wake(s, c);
+    } else if (c->link.has_temporary_queue) {
+        temporary_wake(s, c);
     } else if (c->kind == CLIENT_LINK) {
         links_wake(s, c);
     } else if (c->kind == CLIENT_TOPIC) {
@@ -317,6 +319,8 @@ sim_clients_open(struct sim *s)
         s->clients[s->client_count].link.is_producer = i == 0;
         open_one(s, CLIENT_LINK);
     }
+    s->clients[s->client_count].link.has_temporary_queue = true;
+    open_one(s, CLIENT_LINK);
     if (s->options.world / 4 % 2 == 0)
         s->news = mem_calloc(1, sizeof *s->news);
     else

@@ -33,6 +33,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/client_pull.c \
 	tests/sim/client_redrive.c \
 	tests/sim/client_subscribe.c \
+	tests/sim/client_temporary.c \
 	tests/sim/client_topics.c tests/sim/topics.h \
 	tests/sim/client_transactions.c \
 	tests/sim/conn.c tests/sim/conn.h \
@@ -95,7 +96,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \
 	-Wl,--wrap=archive_evict \
-	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=settle_message,--wrap=publish_handle,--wrap=msg_history_set_text \
+	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=temporary_check,--wrap=settle_message,--wrap=publish_handle,--wrap=msg_history_set_text \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready
 tests_sim_holdfast_sim_LDADD = tests/sim/libsmall.a $(BROKER_LIBS) $(RAFT_LIBS)
 

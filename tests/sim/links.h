@@ -22,7 +22,8 @@ struct link_delivery {
 struct link_client {
     bool is_producer;
     bool is_presettled;
-    uint64_t unsure; /* The message whose publish has no reply yet, or 0. */
+    bool has_temporary_queue; /* True for the client of client_temporary.c. */
+    uint64_t unsure;          /* The message whose publish has no reply yet, or 0. */
     /* The total number of deliveries that the client has allowed so far. It never
      * decreases. */
     uint64_t limit;
@@ -57,6 +58,12 @@ void links_wake(struct sim *s, struct sim_client *c);
 
 /* Handles an RPC message that has reached a link client. */
 void links_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc);
+
+/* client_temporary.c */
+void temporary_wake(struct sim *s, struct sim_client *c);
+
+/* Checks that the final state has no temporary queue. */
+void temporary_finish(struct sim *s, const struct state *state);
 
 /* checker_links.c */
 

@@ -294,6 +294,12 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_TAKE,
      .plan = "2000 isolate leader 2000, 5000 isolate leader 2000, 8000 isolate leader "
              "2000"},
+    {.name = "leaked-temporary-queue",
+     .what = "a new leader never deletes the temporary queues that it inherits",
+     .broken = BROKEN_TEMPORARY_LEAK},
+    {.name = "early-temporary-deletion",
+     .what = "a new leader deletes a temporary queue before its owner can reattach",
+     .broken = BROKEN_TEMPORARY_EARLY},
     {.name = "double-ttl", .what = "the time to live is doubled", .broken = BROKEN_TTL},
     {.name = "unreplicated-reason",
      .what = "only the leader stores a failure reason",

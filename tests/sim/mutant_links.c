@@ -4,11 +4,13 @@
 #include "broker/link.h"
 #include "broker/publish.h"
 #include "broker/settle.h"
+#include "broker/temporary.h"
 #include "mutant.h"
 #include "queue/message_history.h"
 
 WRAPPED(link_credit);
 WRAPPED(link_detach);
+WRAPPED(temporary_check);
 WRAPPED(settle_message);
 WRAPPED(publish_handle);
 WRAPPED(msg_history_set_text);
@@ -25,6 +27,18 @@ __wrap_link_detach(struct broker *b, struct client *c)
 {
     c->frames_sent -= c->frames_sent > 0 && mutant_breaks(BROKEN_UNSEEN);
     __real_link_detach(b, c);
+}
+
+void
+__wrap_temporary_check(struct broker *b, struct leader_queue *lq)
+{
+    bool is_awaiting = b->is_awaiting_gateways;
+    if (lq->queue->created_ms <= b->state->epoch_floor_ms &&
+        mutant_breaks(BROKEN_TEMPORARY_LEAK))
+        return;
+    b->is_awaiting_gateways = is_awaiting && !mutant_breaks(BROKEN_TEMPORARY_EARLY);
+    __real_temporary_check(b, lq);
+    b->is_awaiting_gateways = is_awaiting;
 }
 
 uint64_t

@@ -26,7 +26,7 @@
 #include "rpc/rpc.h"
 
 #define SIM_NODES_MAX   5
-#define SIM_CLIENTS_MAX 37
+#define SIM_CLIENTS_MAX 38
 #define SIM_ELECTION_MS 300
 #define SIM_SAVED_SECS  2 /* The queue's setting saved-session-timeout-secs. */
 /* The maximum delay on a slow peer link (link.c), and so the maximum age of a node's
