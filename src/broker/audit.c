@@ -139,7 +139,7 @@ put_setting(const struct broker *b, struct draft *d, enum setting_id id, uint64_
     }
 }
 
-/* A filter policy can be too large for an event, so the event has only its beginning. */
+/* A filter policy or selector can be too large for an event, so the event has only its beginning. */
 static void
 put_options(struct draft *d, const struct subscription_options *options)
 {
@@ -149,7 +149,10 @@ put_options(struct draft *d, const struct subscription_options *options)
         filter_labels_split(options->filter, &kinds, &prefix);
     json_put_text(&d->w, "kinds", kinds);
     json_put_text(&d->w, "prefix", prefix);
-    if (options->language > FILTER_LABELS && utf8_is_valid(options->filter)) {
+    if (options->language == FILTER_JMS_SELECTOR && utf8_is_valid(options->filter)) {
+        json_put_text(&d->w, "selector",
+                      utf8_prefix(options->filter, DETAIL_TEXT_BYTES));
+    } else if (options->language > FILTER_LABELS && utf8_is_valid(options->filter)) {
         json_put_text(&d->w, "policy", utf8_prefix(options->filter, DETAIL_TEXT_BYTES));
         json_put_string(&d->w, "policy_scope",
                         options->language == FILTER_SNS_BODY ? "body" : "attributes");

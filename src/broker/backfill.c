@@ -345,6 +345,10 @@ passes_filter(struct backfill *f,
         .attributes = publish->attributes,
         .body_type = publish->fields.type,
         .attributes_kind = publish->fields.attributes_kind,
+        .key = publish->key,
+        .received_ms = publish->fields.received_ms,
+        .priority = publish->fields.priority,
+        .durability = publish->fields.durability,
     };
     struct filter_view view;
     filter_view_init(&view, source);

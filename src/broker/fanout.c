@@ -61,6 +61,7 @@ match_filters(const struct broker *b,
     struct message_fields fields = *requested;
     struct filter_view view;
     fields.body_size = body->size - fields.key_size - fields.attributes_size;
+    fields.received_ms = b->clock.time_ms;
     filter_view_init(&view, message_source_of(body->data, &fields, labels));
     memset(lq->matches, 0, sizeof lq->matches);
     for (uint32_t i = 0; i < t->subscription_count; i++) {

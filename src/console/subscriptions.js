@@ -10,7 +10,8 @@ const FORM_TEXTS = { raw: "Raw SNS delivery", sns: "Delivered in the SNS envelop
 
 export const ownsTopic = (topic) => may(topicName(topic), "manage", "admin");
 
-function filterText({ kinds, prefix, policy, policy_scope }) {
+function filterText({ kinds, prefix, policy, policy_scope, selector }) {
+  if (selector) return ["JMS selector: ", h("code", selector)];
   if (policy) return [`Filter policy on the ${policy_scope}: `, h("code", policy)];
   const conditions = [kinds && `kinds ${kinds}`, prefix && `subject prefix ${prefix}`];
   return capitalize(conditions.filter(Boolean).join("; ") || "all messages");
@@ -33,6 +34,7 @@ export const subscriptionFields = () => [
     { name: "policy" },
     'For example, {"region":["eu"]}. Use it instead of the filters above.',
   ),
+  field("JMS selector", { name: "selector" }, "For example, price > 10. Use it instead of the filters above."),
   h(
     "div.pair",
     selectField("Policy scope", { name: "policy-scope" }, ["attributes", "body"]),

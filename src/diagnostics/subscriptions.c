@@ -9,11 +9,13 @@ struct filter_parts
 filter_parts_of(const struct subscription_options *options)
 {
     const struct slice empty = slice_from_text("");
-    struct filter_parts parts = {empty, empty, empty,
+    struct filter_parts parts = {empty, empty, empty, empty,
                                  options->language == FILTER_SNS_BODY ? "body"
                                                                       : "attributes"};
     if (options->language == FILTER_LABELS)
         filter_labels_split(options->filter, &parts.kinds, &parts.prefix);
+    else if (options->language == FILTER_JMS_SELECTOR)
+        parts.selector = options->filter;
     else if (options->language != FILTER_NONE)
         parts.policy = options->filter;
     return parts;
@@ -33,6 +35,10 @@ subscription_put_options(struct json_writer *w,
     }
     if (parts.policy.size > policy_bytes)
         json_put_bool(w, "policy_truncated", true);
+    if (parts.selector.size > 0)
+        json_put_text(w, "selector", utf8_prefix(parts.selector, policy_bytes));
+    if (parts.selector.size > policy_bytes)
+        json_put_bool(w, "selector_truncated", true);
     json_put_string(w, "form", delivery_form_name(options->form));
 }
 

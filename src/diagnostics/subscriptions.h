@@ -8,7 +8,7 @@
 
 /* The maximum number of subscriptions in the description of one queue or topic. */
 #define SUBSCRIPTIONS_LISTED 200
-/* In a list of subscriptions, each filter policy is truncated to this size. */
+/* In a list of subscriptions, each filter policy or selector is truncated to this size. */
 #define POLICY_LISTED_BYTES  512
 
 /* A subscription's filter, split into the options of the admin commands. The parts that the
@@ -16,6 +16,7 @@
 struct filter_parts {
     struct slice kinds;
     struct slice prefix;
+    struct slice selector;
     struct slice policy;
     const char *policy_scope; /* The static string "attributes" or "body". */
 };

@@ -22,4 +22,26 @@ struct amqp_sections {
  * values and the contents of the body are not validated. */
 bool amqp_sections_read(struct slice message, struct amqp_sections *ret) MUST_USE;
 
+#define AMQP_DEFAULT_PRIORITY 4
+/* A queue priority is this number minus the AMQP priority. The scales run in opposite
+ * directions: the highest AMQP priority and the lowest queue priority are delivered
+ * first. */
+#define AMQP_PRIORITY_SUM     12
+
+/* Returns the AMQP priority for a queue priority. */
+static inline uint8_t
+amqp_priority_of(uint8_t queue_priority)
+{
+    return queue_priority < AMQP_PRIORITY_SUM
+               ? (uint8_t)(AMQP_PRIORITY_SUM - queue_priority)
+               : 0;
+}
+
+/* Returns the queue priority for an AMQP priority. */
+static inline uint8_t
+amqp_queue_priority(uint8_t priority)
+{
+    return priority < AMQP_PRIORITY_SUM ? (uint8_t)(AMQP_PRIORITY_SUM - priority) : 1;
+}
+
 #endif

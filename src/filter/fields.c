@@ -16,14 +16,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#define HASH_SEED           2166136261u
-#define FIRST_BUCKET_BITS   4
-#define FIRST_VALUES        16
-#define AMQP_PROPERTIES_MAX 1024 /* Further application properties are ignored. */
-#define UNESCAPE_BYTES      64   /* The extra space that unescaping may reserve. */
-#define COLLISION_STEPS     4    /* A collision often causes a cache miss. */
-#define ENTRY_STEPS         2    /* The cost of adding an entry to the table. */
-#define FLOAT_STEPS         64   /* The cost of converting an AMQP float. */
+#define HASH_SEED         2166136261u
+#define FIRST_BUCKET_BITS 4
+#define FIRST_VALUES      16
+#define COLLISION_STEPS   4  /* A collision often causes a cache miss. */
+#define ENTRY_STEPS       2  /* The cost of adding an entry to the table. */
+#define FLOAT_STEPS       64 /* The cost of converting an AMQP float. */
 
 struct decoder {
     struct field_table *f;

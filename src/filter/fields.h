@@ -15,9 +15,11 @@
 #include "filter/view.h"
 
 /* The index that ends a list of entries or values. */
-#define FIELDS_NONE UINT32_MAX
+#define FIELDS_NONE         UINT32_MAX
 /* The number of bytes that one step of the work limit may compare or search. */
-#define STEP_BYTES  32
+#define STEP_BYTES          32
+#define AMQP_PROPERTIES_MAX 1024 /* Further application properties are ignored. */
+#define UNESCAPE_BYTES      64   /* The extra space that unescaping may reserve. */
 
 enum value_type { VALUE_NULL, VALUE_FALSE, VALUE_TRUE, VALUE_NUMBER, VALUE_TEXT };
 

@@ -5,6 +5,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 size_t
 builder_count(const struct builder *b)
@@ -51,6 +52,16 @@ void
 builder_close(struct builder *b, size_t index)
 {
     builder_node(b, index)->count = (uint32_t)(builder_count(b) - index);
+}
+
+struct form_node *
+builder_insert(struct builder *b, size_t index, enum op op)
+{
+    size_t descendants = builder_add(b, op) - index;
+    struct form_node *node = builder_node(b, index);
+    memmove(node + 1, node, descendants * sizeof *node);
+    *node = (struct form_node){.op = (uint8_t)op, .count = (uint32_t)descendants + 1};
+    return node;
 }
 
 bool

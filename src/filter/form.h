@@ -9,6 +9,9 @@
  * values, because attributes and bodies can contain arrays. An OP_FIELD node selects a
  * field, and the nodes below it test one value of that field at a time.
  *
+ * A JMS selector compares typed expressions instead. Each expression node has one value
+ * (struct operand in filter/properties.h), and can be a child of a logical operator.
+ *
  * To add a language, write a compiler that calls the builder below, and add any missing
  * operations to enum op and to match.c. */
 #ifndef HF_FILTER_FORM_H
@@ -26,7 +29,7 @@ enum op {
      * select. */
     OP_FIELD,
 
-    /* The remaining operations test one value, and occur only below an OP_FIELD. A test
+    /* The next operations test one value, and occur only below an OP_FIELD. A test
      * for one type is false for values of other types. */
     OP_IS_NULL,
     OP_IS_FALSE,
@@ -46,7 +49,36 @@ enum op {
     /* True if the value is an IP address whose first `prefix_bits` bits equal those of
      * the binary address in `text`. */
     OP_NETWORK,
+
+    /* The remaining operations are expressions (filter/expression.c). */
+    /* `variant` is the enum operand_type, and `exact`, `number` or `text` is the value. */
+    OP_LITERAL,
+    OP_PROPERTY, /* The property with the name `text`. */
+    OP_HEADER,   /* The header field whose enum jms_header is `variant`. */
+    /* Starts with 0, and applies the `operation` of each child with that child's value. */
+    OP_ARITHMETIC,
+    /* True if the relation between the two children is in the mask `variant`. */
+    OP_COMPARE,
+    /* The next four operations test their first child, and observe `is_negated`. */
+    OP_BETWEEN,   /* The other two children are the bounds. */
+    OP_IN,        /* The other children are string literals. */
+    OP_LIKE,      /* The other child is a string literal with the pattern. */
+    OP_IS_ABSENT, /* True if the child is NULL. */
 };
+
+/* The possible results of comparing two values. */
+enum relation {
+    RELATION_LESS = 1,
+    RELATION_EQUAL = 2,
+    RELATION_GREATER = 4,
+    RELATION_UNORDERED = 8, /* One of two numbers is NaN. */
+};
+
+#define RELATIONS_UNEQUAL (RELATION_LESS | RELATION_GREATER | RELATION_UNORDERED)
+
+/* The wildcards in the pattern of an OP_LIKE node. These bytes do not occur in UTF-8. */
+#define LIKE_ONE 0xfe /* Matches one character. */
+#define LIKE_ANY 0xff /* Matches any number of characters. */
 
 /* The part of a message that contains a field. */
 enum source { SOURCE_KIND, SOURCE_SUBJECT, SOURCE_ATTRIBUTES, SOURCE_BODY };
@@ -57,9 +89,14 @@ struct form_node {
     /* For OP_FIELD, makes the node true also if the field has no value. */
     bool accepts_absence;
     uint8_t prefix_bits;
-    uint32_t count; /* The number of nodes in the subtree, including this node. */
-    uint32_t hash;  /* For OP_FIELD, the fields_hash() of the text. */
+    uint32_t count;  /* The number of nodes in the subtree, including this node. */
+    uint32_t hash;   /* For OP_FIELD, the fields_hash() of the text. */
+    uint8_t variant; /* The meaning depends on `op`. */
+    uint8_t
+        operation; /* For a child of OP_ARITHMETIC, one of the characters + - * / %. */
+    bool is_negated;
     union {
+        int64_t exact;
         double number;
         struct {
             uint32_t offset; /* The position in the texts of the predicate. */
@@ -105,6 +142,9 @@ size_t builder_add_field(struct builder *b, enum source source, struct slice nam
 struct form_node *builder_node(struct builder *b, size_t index);
 /* Makes all nodes that were added after the node at index its descendants. */
 void builder_close(struct builder *b, size_t index);
+/* Inserts a node at index, and makes all later nodes its descendants. Returns the node like
+ * builder_node(). The indexes of the later nodes increase by one. */
+struct form_node *builder_insert(struct builder *b, size_t index, enum op op);
 /* Stores the reason why the filter is invalid, and returns false. */
 bool builder_fail(struct builder *b, const char *format, ...) PRINTF_LIKE(2, 3);
 
@@ -115,5 +155,7 @@ bool labels_compile(struct builder *b, struct slice text) MUST_USE;
  * SOURCE_BODY. */
 bool
 sns_policy_compile(struct builder *b, enum source source, struct slice text) MUST_USE;
+/* Compiles a JMS selector like labels_compile(). */
+bool selector_compile(struct builder *b, struct slice text) MUST_USE;
 
 #endif

@@ -4,8 +4,8 @@
  * iterations to the view's work limit. When the limit is reached, all pending operations
  * return UNKNOWN. Recursion is bounded by the depth of the predicate, which the
  * compilers limit. */
+#include "filter/expression.h"
 #include "filter/fields.h"
-#include "filter/form.h"
 #include "filter/scalar.h"
 
 #include <string.h>
@@ -17,7 +17,7 @@
 #define ALWAYS_INLINE inline __attribute__((always_inline))
 #define NEVER_INLINE  __attribute__((noinline))
 
-enum truth { IS_FALSE, UNKNOWN, IS_TRUE };
+static const struct value NO_VALUE = {.type = VALUE_NULL};
 
 struct matcher {
     struct filter_view *view;
@@ -184,6 +184,16 @@ evaluate(struct matcher *m, const struct form_node *n, const struct value *v)
         return truth_of(is_text && matches_wildcard(m, n, v->text));
     case OP_NETWORK:
         return truth_of(is_text && is_in_network(m, n, v));
+    case OP_LITERAL:
+    case OP_PROPERTY:
+    case OP_HEADER:
+    case OP_ARITHMETIC:
+    case OP_COMPARE:
+    case OP_BETWEEN:
+    case OP_IN:
+    case OP_LIKE:
+    case OP_IS_ABSENT:
+        return expression_test(m->view, m->texts, n);
     }
     return UNKNOWN;
 }
@@ -286,12 +296,17 @@ evaluate_branch(struct matcher *m, const struct form_node *n, const struct value
     return n->op == OP_NOR ? IS_TRUE - any : any;
 }
 
+enum truth
+match_logic(struct filter_view *view, const uint8_t *texts, const struct form_node *n)
+{
+    struct matcher m = {.view = view, .texts = texts};
+    return evaluate_branch(&m, n, &NO_VALUE);
+}
+
 bool
 predicate_matches(const struct predicate *p, struct filter_view *view)
 {
-    static const struct value no_value = {.type = VALUE_NULL};
     if (p == NULL || view->is_exhausted)
         return true;
-    struct matcher m = {.view = view, .texts = form_texts(p)};
-    return evaluate_branch(&m, p->nodes, &no_value) == IS_TRUE || view->is_exhausted;
+    return match_logic(view, form_texts(p), p->nodes) == IS_TRUE || view->is_exhausted;
 }

@@ -20,6 +20,7 @@ compile(struct builder *b, enum filter_language language, struct slice text)
     case FILTER_SNS_BODY:
         return sns_policy_compile(b, SOURCE_BODY, text);
     case FILTER_JMS_SELECTOR:
+        return selector_compile(b, text);
     case FILTER_LANGUAGE_COUNT:
         break;
     }
@@ -37,8 +38,9 @@ static struct predicate *
 finish(struct builder *b, enum filter_language language, struct slice source)
 {
     const struct form_node *root = builder_node(b, 0);
-    /* The root is an OP_AND. If it has only one child, that child can replace it. */
-    if (root->count > 1 && root[1].count == root->count - 1)
+    /* The root is an OP_AND. If it has only one child, that child can replace it, unless
+     * predicate_matches() cannot begin at such a node. */
+    if (root->count > 1 && root[1].count == root->count - 1 && root[1].op <= OP_FIELD)
         root++;
     size_t nodes_size = root->count * sizeof *root;
     struct predicate *p =

@@ -1,8 +1,9 @@
-/* Implements the parsers and comparisons for scalar values. The C library is not used,
+/* Implements the parsers and comparisons for scalar values. They avoid the C library where they can,
  * because its results depend on the locale and its number parser is too slow for a body
  * with 500,000 numbers. */
 #include "filter/scalar.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #define NUMBER_MAX     1e30
@@ -91,6 +92,19 @@ scalar_parse_number(struct slice text, double *ret_number)
     if (number > NUMBER_MAX)
         number = NUMBER_MAX;
     *ret_number = is_negative ? -number : number;
+    return true;
+}
+
+/* Correct rounding needs strtod(). Holdfast never changes the locale, so the decimal separator
+ * is a period. */
+bool
+scalar_parse_double(struct slice text, double *ret_number)
+{
+    char copy[128] = "";
+    if (text.size >= sizeof copy || !scalar_parse_number(text, ret_number))
+        return false;
+    memcpy(copy, text.data, text.size);
+    *ret_number = strtod(copy, NULL);
     return true;
 }
 

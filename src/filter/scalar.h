@@ -21,6 +21,9 @@ struct scalar_address {
  * number give the same result. Integers are exact up to 2^53, and a magnitude above
  * 1e30 is reduced to 1e30. */
 bool scalar_parse_number(struct slice text, double *ret_number) MUST_USE;
+/* Parses a number like scalar_parse_number(), but to the nearest double. Also returns false
+ * if text has more than 127 bytes. */
+bool scalar_parse_double(struct slice text, double *ret_number) MUST_USE;
 /* Parses an IPv4 or IPv6 address. Returns an address of size 0 if text is invalid. */
 struct scalar_address scalar_parse_address(struct slice text);
 /* Returns true if two UTF-8 texts differ only in the case of ASCII, Latin-1, Latin

@@ -2,6 +2,7 @@
 #include "filter/view.h"
 
 #include "filter/fields.h"
+#include "filter/properties.h"
 
 void
 filter_view_init(struct filter_view *view, struct message_source source)
@@ -14,4 +15,5 @@ filter_view_fini(struct filter_view *view)
 {
     fields_free(view->attributes);
     fields_free(view->body);
+    properties_free(view->properties);
 }

@@ -41,6 +41,7 @@ struct filter_view {
     /* The remaining fields are private to src/filter. */
     struct field_table *attributes; /* NULL until a predicate reads an attribute. */
     struct field_table *body;       /* NULL until a predicate reads the body. */
+    struct properties *properties;  /* NULL until a selector reads the message. */
 };
 
 /* Initializes a view without decoding or allocating anything. The bytes to which source

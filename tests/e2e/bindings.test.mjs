@@ -61,6 +61,23 @@ test("a queue receives from two topics and directly, and remains after an unbind
   assert.match((await t.ctl("audit mixed")).out, /subscription\.create.*mixed-a[^]*subscription\.create.*mixed-b[^]*subscription\.delete.*mixed-a/);
 });
 
+test("a subscription's filter can be a JMS selector", async () => {
+  const [a] = await withTwoTopics("selective");
+  const selector = "JMSType IN ('video', 'photo') AND topic LIKE 'eu/%' AND JMSTimestamp > 0";
+  await t.json(`subscription set selective --topic ${a} --selector`, selector);
+  await t.refused(2, /invalid at character 3: expected/, `subscription set selective --topic ${a} --selector a=`);
+  await t.refused(2, /cannot be combined/, `subscription set selective --topic ${a} --selector a --kinds x`);
+  assert.equal((await run(`subscription show selective --topic ${a}`)).selector, selector);
+  assert.ok((await t.ctl(`subscription show selective --topic ${a}`)).out.includes(`selector ${selector}`));
+  await t.publish(a, [
+    { body: "text", kind: "article", topic: "eu/news" },
+    { body: "far", kind: "video", topic: "us/news" },
+    { body: "film", kind: "video", topic: "eu/news" },
+  ]);
+  assert.equal((await run("queue show selective")).messages, 1);
+  assert.deepEqual(bodies(await t.consume("selective", 1)), ["film"]);
+});
+
 test("each subscription has its own filter and delivery form, and an invalid filter changes nothing", async () => {
   const [a, b] = await withTwoTopics("picky");
   const policy = '{"price": [{"numeric": [">", 10]}]}';

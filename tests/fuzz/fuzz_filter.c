@@ -1,7 +1,8 @@
 /* Fuzzes the filter compilers, the decoders of messages, and the matcher.
  *
  * The low two bits of the first byte select the filter language, and the next two bits
- * select the encoding of the message. The filter follows and ends at the first line
+ * select the encoding of the message. The fifth bit selects a JMS selector instead of the
+ * language of the low bits. The filter follows and ends at the first line
  * feed. The rest is the message. */
 #include "base/mem.h"
 #include "base/text.h"
@@ -28,6 +29,25 @@ match_once(const struct predicate *p,
     return is_match;
 }
 
+/* A selector and its negation must never both select a message. */
+static void
+check_negation(const struct predicate *p, struct message_source source)
+{
+    struct bytes text = {0};
+    bool is_exhausted = false;
+    bytes_put_text(&text, "NOT (");
+    bytes_put_slice(&text, predicate_text(p));
+    bytes_put_text(&text, ")");
+    /* The negation does not compile if the selector is empty or close to a limit. */
+    struct predicate *negation =
+        predicate_compile(FILTER_JMS_SELECTOR, slice_of(text.data, text.size), NULL);
+    if (negation != NULL && match_once(negation, source, &is_exhausted) &&
+        !is_exhausted)
+        require(!match_once(p, source, &is_exhausted) || is_exhausted);
+    predicate_put(negation);
+    bytes_fini(&text);
+}
+
 static void
 match(const struct predicate *p, enum encoding encoding, struct slice message)
 {
@@ -47,6 +67,8 @@ match(const struct predicate *p, enum encoding encoding, struct slice message)
     }
     if (predicate_language(p) == FILTER_LABELS)
         filter_labels_split(message, &source.kind, &source.subject);
+    if (predicate_language(p) == FILTER_JMS_SELECTOR)
+        check_negation(p, source);
     bool is_match = match_once(p, source, &is_exhausted);
     require(is_match || !predicate_is_empty(p));
     if (encoding <= SQS_TEXT && !is_exhausted && utf8_is_valid(message)) {
@@ -74,7 +96,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t *text = mem_copy(data + 1, text_size);
     struct filter_error error = {""};
     struct predicate *p =
-        predicate_compile(data[0] & 3, slice_of(text, text_size), &error);
+        predicate_compile(data[0] & 16 ? FILTER_JMS_SELECTOR : data[0] & 3,
+                          slice_of(text, text_size), &error);
     mem_free(text);
     if (p == NULL) {
         require(error.text[0] != '\0' && utf8_is_valid(slice_from_text(error.text)));

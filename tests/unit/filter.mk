@@ -5,5 +5,6 @@ tests_unit_test_filter_SOURCES = \
 	tests/unit/filter/rig.c tests/unit/filter/rig.h \
 	tests/unit/filter/test_compile.c \
 	tests/unit/filter/test_match.c \
+	tests/unit/filter/test_selector.c \
 	tests/unit/filter/test_work_limit.c
 tests_unit_test_filter_LDADD = $(FILTER_LIBS) $(UNIT_LIBS)

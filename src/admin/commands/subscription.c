@@ -121,7 +121,7 @@ command_has_filter(const struct command *command)
 {
     const struct options *o = &command->options;
     return o->kinds != NULL || o->prefix != NULL || o->policy != NULL ||
-           o->policy_scope != NULL;
+           o->policy_scope != NULL || o->selector != NULL;
 }
 
 static struct slice
@@ -131,7 +131,7 @@ given_or(const char *given, struct slice otherwise)
 }
 
 /* Replaces the filter in `options`. A part of the filter for which the command has no option
- * keeps its value, unless the command changes between labels and a policy. Returns a static error
+ * keeps its value, unless the command changes the filter's language. Returns a static error
  * text if the options contradict each other, and otherwise NULL. */
 static const char *
 merge_filter(const struct options *o,
@@ -139,7 +139,14 @@ merge_filter(const struct options *o,
              struct bytes *storage)
 {
     const struct filter_parts old = filter_parts_of(options);
-    if (o->kinds != NULL || o->prefix != NULL) {
+    if (o->selector != NULL) {
+        if (o->kinds != NULL || o->prefix != NULL || o->policy != NULL ||
+            o->policy_scope != NULL)
+            return "a selector cannot be combined with --kinds, --prefix or a filter "
+                   "policy";
+        options->language = FILTER_JMS_SELECTOR;
+        options->filter = slice_from_text(o->selector);
+    } else if (o->kinds != NULL || o->prefix != NULL) {
         struct slice kinds = given_or(o->kinds, old.kinds);
         struct slice prefix = given_or(o->prefix, old.prefix);
         if (o->policy != NULL || o->policy_scope != NULL)
@@ -181,6 +188,8 @@ check_filter(struct command *command, const struct subscription_options *options
             "of kinds at most %d, and the prefix at most %d; use printable "
             "ASCII except space, comma, quote and backslash",
             LIMIT_KIND_BYTES, LIMIT_KINDS_BYTES, LIMIT_PATH_BYTES);
+    else if (!is_valid && options->language == FILTER_JMS_SELECTOR)
+        command_refuse(command, FAILURE_TOPIC_FILTER, "invalid filter: %s", error.text);
     else if (!is_valid)
         command_refuse(command, FAILURE_TOPIC_FILTER, "invalid filter policy: %s",
                        error.text);
@@ -242,6 +251,7 @@ command_compare_subscription(struct command *command,
     command_compare_option(command, w, "kinds", o->kinds, parts.kinds);
     command_compare_option(command, w, "prefix", o->prefix, parts.prefix);
     command_compare_option(command, w, "policy", o->policy, parts.policy);
+    command_compare_option(command, w, "selector", o->selector, parts.selector);
     command_compare_option(command, w, "policy-scope", o->policy_scope,
                            slice_from_text(parts.policy_scope));
     command_compare_option(
@@ -251,7 +261,7 @@ command_compare_subscription(struct command *command,
 
 /* --- Descriptions --- */
 
-/* Appends a filter policy as one line. Control characters become spaces, because a client wrote
+/* Appends a filter policy or selector as one line. Control characters become spaces, because a client wrote
  * the policy and the text is printed on a terminal. */
 static void
 put_policy_line(struct bytes *text, struct slice policy, size_t max_bytes)
@@ -274,6 +284,11 @@ describe_options(struct bytes *text,
     struct slice prefix =
         parts.prefix.size > 0 ? parts.prefix : slice_from_text("(none)");
     bytes_printf(text, "form %s, ", delivery_form_name(options->form));
+    if (parts.selector.size > 0) {
+        bytes_put_text(text, "selector ");
+        put_policy_line(text, parts.selector, policy_bytes);
+        return;
+    }
     if (parts.policy.size == 0) {
         bytes_printf(text, "kinds %.*s, prefix %.*s", (int)kinds.size,
                      (const char *)kinds.data, (int)prefix.size,

@@ -12,14 +12,9 @@
 #include <openssl/sha.h>
 #include <string.h>
 
-#define DEFAULT_PRIORITY 4
-/* A queue priority is this number minus the AMQP priority. The scales run in opposite
- * directions: the highest AMQP priority and the lowest queue priority are delivered
- * first. */
-#define PRIORITY_SUM     12
-#define SUBJECT_FIELD    3 /* Field indexes in the properties section. */
-#define EXPIRY_FIELD     8
-#define GROUP_ID_FIELD   10
+#define SUBJECT_FIELD  3 /* Field indexes in the properties section. */
+#define EXPIRY_FIELD   8
+#define GROUP_ID_FIELD 10
 
 /* Parses a header section. Returns false if a field is invalid. */
 static bool
@@ -27,7 +22,7 @@ read_header(const struct amqp_value *section, struct amqp_header *ret_header)
 {
     struct amqp_fields f = amqp_fields_of(section);
     ret_header->is_durable = amqp_next_bool(&f);
-    uint32_t priority = amqp_next_uint(&f, DEFAULT_PRIORITY);
+    uint32_t priority = amqp_next_uint(&f, AMQP_DEFAULT_PRIORITY);
     ret_header->priority = (uint8_t)priority;
     ret_header->ttl_ms = amqp_next_uint(&f, 0);
     return !f.is_bad && priority <= UINT8_MAX;
@@ -193,8 +188,7 @@ amqp_message_publish(const struct amqp_options *options,
     *fields = message_fields_default();
     fields->type = BODY_AMQP;
     fields->durability = header.is_durable ? 2 : 1;
-    fields->priority =
-        header.priority < PRIORITY_SUM ? (uint8_t)(PRIORITY_SUM - header.priority) : 1;
+    fields->priority = amqp_queue_priority(header.priority);
     fields->ttl_ms = header.ttl_ms;
     if (is_for_topic)
         read_labels(sections, &parts.labels);
@@ -238,7 +232,7 @@ amqp_message_split(const struct delivery *d, struct amqp_header *ret_header)
     if (amqp_read(&rest, &first) && first.descriptor == AMQP_HEADER &&
         read_header(&first, ret_header))
         return rest;
-    *ret_header = (struct amqp_header){.priority = DEFAULT_PRIORITY};
+    *ret_header = (struct amqp_header){.priority = AMQP_DEFAULT_PRIORITY};
     return all;
 }
 
@@ -387,8 +381,7 @@ put_converted(struct bytes *out, const struct delivery *d)
     const struct message_fields *f = &d->fields;
     const struct amqp_header header = {
         .is_durable = f->durability == 2,
-        .priority =
-            f->priority < PRIORITY_SUM ? (uint8_t)(PRIORITY_SUM - f->priority) : 0,
+        .priority = amqp_priority_of(f->priority),
         .ttl_ms = f->ttl_ms,
     };
     const struct labels labels = envelope_of(d->body, f).labels;

@@ -8,6 +8,7 @@ main(void)
 {
     SRunner *runner = srunner_create(compile_suite());
     srunner_add_suite(runner, match_suite());
+    srunner_add_suite(runner, selector_suite());
     srunner_add_suite(runner, work_limit_suite());
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

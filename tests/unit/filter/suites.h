@@ -6,6 +6,7 @@
 
 Suite *compile_suite(void);
 Suite *match_suite(void);
+Suite *selector_suite(void);
 Suite *work_limit_suite(void);
 
 #endif
