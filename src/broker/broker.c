@@ -217,6 +217,9 @@ fire(struct broker *b, struct timer *timer)
     case TIMER_REVOKE:
         expire_and_dispatch(b, timer->owner, timer->kind);
         break;
+    case TIMER_SEARCH:
+        dispatch(b, timer->owner);
+        break;
     case TIMER_STATS:
         stats_row(b, timer->owner);
         break;

@@ -73,7 +73,8 @@ check_consumer(const struct leader_queue *lq, const struct session *x)
         return "a session must be either saved or connected";
     if (consumer->client != NULL && consumer->client->consumer != consumer)
         return "a consumer's client points to another consumer";
-    if (tree_is_linked(&consumer->in_ready) != consumer_is_ready(consumer))
+    if (tree_is_linked(&consumer->in_ready) !=
+        (consumer_is_ready(consumer) && consumer->selective == NULL))
         return "ready_consumers does not match the consumers that are ready";
     if (tree_is_linked(&consumer->in_saved) != (x->is_saved && !consumer->is_awaited))
         return "the saved tree does not match the saved sessions";
@@ -140,8 +141,9 @@ check_leases(const struct broker *b, const struct leader_queue *lq)
 static const char *
 check_idle(const struct broker *b, const struct leader_queue *lq)
 {
-    if (!leader_queue_has_demand(lq) || list_is_linked(&lq->in_dirty) ||
-        expiry_is_due(b, lq) || waiting_ready(lq->queue, b->clock.time_ms) == NULL)
+    if (!leader_queue_accepts_any(lq) || lq->queue->is_paused ||
+        list_is_linked(&lq->in_dirty) || expiry_is_due(b, lq) ||
+        waiting_ready(lq->queue, b->clock.time_ms) == NULL)
         return NULL;
     return "a ready message was not dispatched to a waiting consumer";
 }
@@ -167,6 +169,8 @@ check_leader_queue(const struct broker *b, const struct leader_queue *lq)
         fault = check_leases(b, lq);
     if (fault == NULL)
         fault = check_clients(lq);
+    if (fault == NULL)
+        fault = selective_check(b, lq);
     return fault != NULL ? fault : check_idle(b, lq);
 }
 

@@ -69,6 +69,7 @@ delays_expire(struct broker *b, struct leader_queue *lq)
         delay_message_leaves(lq, m);
         m = waiting_walk_next(walk, m);
     }
+    selective_wake(lq);
     lq->is_scanning_due = m != NULL || walk->until_ms < b->clock.time_ms;
     schedule(b, lq);
 }

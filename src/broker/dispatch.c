@@ -183,6 +183,10 @@ consumer_update(struct broker *b, struct consumer *consumer)
     if (list_is_linked(&consumer->in_draining) && !wants_more(consumer))
         end_drain(b, consumer);
     bool has_capacity = consumer_is_ready(consumer);
+    if (consumer->selective != NULL) {
+        selective_update(b, consumer, has_capacity);
+        return;
+    }
     if (has_capacity == tree_is_linked(&consumer->in_ready))
         return;
     if (has_capacity)
@@ -346,27 +350,92 @@ deliver_presettled(struct broker *b,
     consumer_update(b, consumer);
 }
 
-/* Delivers m to a consumer or a long poll, alternating between the two kinds. */
+/* Delivers m to the consumer whose turn it is. If m is suspected of crashing consumers, a less busy
+ * consumer may get it instead. */
 static void
-deliver_next(struct broker *b, struct leader_queue *lq, struct message *m)
+deliver_to(struct broker *b, struct consumer *consumer, struct message *m)
 {
-    struct tree_node *first = tree_first(&lq->ready_consumers);
-    if (first == NULL || (lq->prefers_polls && !list_is_empty(&lq->polls))) {
-        lq->prefers_polls = false;
-        polls_serve(b, lq);
-        return;
-    }
+    struct leader_queue *lq = consumer->lq;
     lq->prefers_polls = true;
-    struct consumer *consumer = CONTAINER_OF(first, struct consumer, in_ready);
     if (m->delivery.shared_losses > 0 || m->delivery.solo_losses > 0)
         consumer = isolation_select(b, consumer, m);
     if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN ||
-        (consumer->session->is_link && lq->ready_consumers.count > 1))
+        (consumer->session->is_link &&
+         lq->ready_consumers.count + lq->ready_selective > 1))
         consumer_move_back(consumer);
     if (consumer->is_presettled)
         deliver_presettled(b, lq, m, consumer);
     else
         assign(b, lq, m, consumer);
+}
+
+/* Returns the consumer that gets the first message of the queue, or NULL if a long poll gets it.
+ * The two kinds alternate. */
+static struct consumer *
+first_consumer(const struct leader_queue *lq)
+{
+    struct tree_node *first = tree_first(&lq->ready_consumers);
+    if (first == NULL || (lq->prefers_polls && !list_is_empty(&lq->polls)))
+        return NULL;
+    return CONTAINER_OF(first, struct consumer, in_ready);
+}
+
+/* Offers m, the first message of the queue, to a consumer or a long poll. */
+static void
+deliver_first(struct broker *b, struct leader_queue *lq, struct message *m)
+{
+    struct consumer *consumer = first_consumer(lq);
+    if (consumer == NULL) {
+        lq->prefers_polls = false;
+        polls_serve(b, lq);
+    } else if (m->fields.key_size > 0 && selective_needs_group(consumer, m)) {
+        /* The group of m may belong to another link, so this link must search from now on. */
+        selective_begin(consumer);
+        consumer_update(b, consumer);
+    } else {
+        deliver_to(b, consumer, m);
+    }
+}
+
+/* Returns true if the selective consumer `searcher` is served before the consumers and long polls
+ * that accept any message. */
+static bool
+goes_first(const struct consumer *searcher)
+{
+    const struct consumer *other = first_consumer(searcher->lq);
+    if (other == NULL)
+        return !searcher->lq->prefers_polls;
+    return other->stalls > 0 || searcher->round_robin_seq < other->round_robin_seq;
+}
+
+/* Delivers messages while consumers can accept them. Returns false if it has stopped at the limit
+ * of this iteration. The loop is bounded by that limit and by the pauses of selective_next(). */
+static bool
+deliver_all(struct broker *b, struct leader_queue *lq)
+{
+    while (leader_queue_has_demand(lq)) {
+        struct message *m = leader_queue_accepts_any(lq)
+                                ? waiting_ready(lq->queue, b->clock.time_ms)
+                                : NULL;
+        struct consumer *searcher =
+            lq->ready_selective > 0 ? selective_next(b, lq) : NULL;
+        if (m == NULL && searcher == NULL)
+            break;
+        if (b->assigns_left == 0 || batch_is_overdue(b))
+            return false;
+        if (searcher != NULL && m != NULL && !goes_first(searcher))
+            searcher = NULL;
+        if (searcher != NULL && (m = selective_search(b, searcher)) == NULL)
+            continue;
+        b->assigns_left--;
+        if (expiry_is_undeliverable(m, b->clock.time_ms))
+            expiry_remove_undeliverable(b, lq, m);
+        else if (searcher != NULL)
+            deliver_to(b, searcher, m);
+        else
+            deliver_first(b, lq, m);
+    }
+    return true;
 }
 
 static bool
@@ -376,11 +445,17 @@ has_nothing_to_deliver(const struct broker *b, const struct leader_queue *lq)
                                     waiting_ready(lq->queue, b->clock.time_ms) == NULL);
 }
 
+/* Completes the drains of the links for which the queue has no message. */
 static void
 end_drains(struct broker *b, struct leader_queue *lq)
 {
+    bool is_empty = has_nothing_to_deliver(b, lq);
+    if (!is_empty && (!selective_is_starved(lq) || page_in_may_look_further(b, lq)))
+        return;
     LIST_FOREACH_SAFE (node, &lq->draining) {
         struct consumer *consumer = CONTAINER_OF(node, struct consumer, in_draining);
+        if (!is_empty && (consumer->selective == NULL || !selective_is_idle(consumer)))
+            continue;
         end_drain(b, consumer);
         consumer_update(b, consumer);
     }
@@ -389,28 +464,18 @@ end_drains(struct broker *b, struct leader_queue *lq)
 void
 dispatch(struct broker *b, struct leader_queue *lq)
 {
-    struct message *m;
     if (expiry_is_due(b, lq)) {
         expiry_hurry(b, lq);
         return;
     }
-    while (leader_queue_has_demand(lq) &&
-           (m = waiting_ready(lq->queue, b->clock.time_ms)) != NULL) {
-        if (b->assigns_left == 0 || batch_is_overdue(b)) {
-            dispatch_soon(b, lq);
-            if (lq->queue->counts.paged > 0)
-                page_in_on_demand(b, lq);
-            return;
-        }
-        b->assigns_left--;
-        if (expiry_is_undeliverable(m, b->clock.time_ms))
-            expiry_remove_undeliverable(b, lq, m);
-        else
-            deliver_next(b, lq, m);
-    }
+    bool is_complete = deliver_all(b, lq);
     if (lq->queue->counts.paged > 0)
         page_in_on_demand(b, lq);
-    if (!list_is_empty(&lq->draining) && has_nothing_to_deliver(b, lq))
+    if (!is_complete) {
+        dispatch_soon(b, lq);
+        return;
+    }
+    if (!list_is_empty(&lq->draining))
         end_drains(b, lq);
     if (list_is_linked(&lq->in_dirty))
         list_remove(&lq->in_dirty);

@@ -1,7 +1,8 @@
 /* Assigns messages to consumers and sends them to their connections.
  *
  * The first ready message goes to the first consumer with capacity. An AMQP link then moves
- * behind the other consumers, as does every consumer if dispatch is round-robin. The number of
+ * behind the other consumers, as does every consumer if dispatch is round-robin. A consumer that
+ * cannot accept every message instead searches for one when it is its turn (broker/selective.h). The number of
  * assignments per iteration is limited, and the remainder waits for the next
  * iteration. An assigned message is sent (emitted) while the connection's unsent
  * bytes are below half of its write queue limit. An empty write queue accepts one

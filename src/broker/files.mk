@@ -74,6 +74,8 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/scan.c src/broker/scan.h \
 	src/broker/scan_window.c src/broker/scan_window.h \
 	src/broker/segments.h \
+	src/broker/selective.c src/broker/selective.h \
+	src/broker/selective_internal.h src/broker/selective_rules.c \
 	src/broker/session.c src/broker/session.h \
 	src/broker/settle.c src/broker/settle.h \
 	src/broker/stats.c src/broker/stats.h \

@@ -13,13 +13,15 @@
  * Invariants, which broker_check() verifies:
  *
  *   B1 A consumer either has a client or its session is saved, but not both.
- *   B2 lq->ready_consumers contains exactly the consumers that can accept a message.
- *      lq->saved contains exactly the saved consumers that are not awaited.
+ *   B2 lq->ready_consumers contains exactly the consumers that can accept a message and are
+ *      not selective. lq->saved contains exactly the saved consumers that are not awaited.
  *   B3 consumer->next_emit is NULL or an unacked message. No later message has been
  *      emitted to this connection. Every earlier message was emitted or skipped.
  *   B4 lq->delayed counts the waiting messages that are marked as delayed. Once the scan
  *      for due messages has caught up, these have a ready_ms after cluster time.
- *   B5 The connection counters match the client lists. */
+ *   B5 The connection counters match the client lists.
+ *   B6 The cursors of a selective consumer have passed no deliverable message that it accepts,
+ *      unless the queue has reported that message as a change (broker/selective.h). */
 #ifndef HF_BROKER_INTERNAL_H
 #define HF_BROKER_INTERNAL_H
 
@@ -38,6 +40,7 @@
 #include "broker/quota.h"
 #include "broker/rejections.h"
 #include "broker/scan_window.h"
+#include "broker/selective.h"
 #include "broker/timer.h"
 #include "broker/transaction.h"
 #include "queue/dedup.h"
@@ -74,7 +77,11 @@ struct leader_queue {
     /* The consumers that can accept a message, in the order in which they are served:
      * stalled consumers last, then by consumer.round_robin_seq, and then by session number. */
     struct tree ready_consumers;
-    struct list draining; /* AMQP links with a drain in progress. */
+    /* The number of selective consumers that can accept a message (broker/selective.h). They are not
+     * in ready_consumers. */
+    uint64_t ready_selective;
+    struct searches *searches; /* NULL until the queue has a selective consumer. */
+    struct list draining;      /* AMQP links with a drain in progress. */
     /* The counter for round-robin dispatch. To move a consumer behind the others, the
      * broker increments the counter and copies it to consumer.round_robin_seq. */
     uint64_t round_robin_seq;
@@ -212,6 +219,7 @@ struct consumer {
     enum link_end link_end;
     struct credit_fields credit;
     struct list_node in_draining;
+    struct selective *selective; /* NULL unless the link is selective. */
 };
 
 /* The phase of a client, which exists from its login request on. */
@@ -352,6 +360,7 @@ struct broker {
     /* The memory that the admitted sends of the transaction being checked will use, or 0. */
     uint64_t admitted_bytes;
     struct transaction_totals transactions;
+    struct selective_totals selective;
     struct pager pager;
     struct disk_budget disk;
     struct reads reads;
@@ -365,12 +374,19 @@ broker_stored_bytes(const struct broker *b)
     return state_stored_bytes(b->state) + b->presettled_bytes;
 }
 
+/* Returns true if a consumer or long poll would accept whichever message is first. */
+static inline bool
+leader_queue_accepts_any(const struct leader_queue *lq)
+{
+    return lq->ready_consumers.count > 0 || !list_is_empty(&lq->polls);
+}
+
 /* Returns true if a consumer or long poll can accept a message, and the queue is not
  * paused. */
 static inline bool
 leader_queue_has_demand(const struct leader_queue *lq)
 {
-    return (lq->ready_consumers.count > 0 || !list_is_empty(&lq->polls)) &&
+    return (leader_queue_accepts_any(lq) || lq->ready_selective > 0) &&
            !lq->queue->is_paused;
 }
 

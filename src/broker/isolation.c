@@ -53,7 +53,7 @@ can_isolate(const struct consumer *consumer)
 }
 
 static struct consumer *
-least_busy(struct consumer *first)
+least_busy(struct consumer *first, const struct message *m)
 {
     struct consumer *best = first;
     struct tree_node *n = tree_next(&first->in_ready);
@@ -62,6 +62,7 @@ least_busy(struct consumer *first)
          n = tree_next(n), count++) {
         struct consumer *other = CONTAINER_OF(n, struct consumer, in_ready);
         if (can_isolate(other) && other->stalls == 0 &&
+            !selective_needs_group(other, m) &&
             other->session->unacked_count < best->session->unacked_count)
             best = other;
     }
@@ -81,7 +82,7 @@ isolation_select(struct broker *b, struct consumer *first, const struct message 
     uint64_t until_ms = lq->isolation_round_ms + period_ms(m);
     if (now_ms >= until_ms)
         return first;
-    struct consumer *consumer = least_busy(first);
+    struct consumer *consumer = first->selective != NULL ? first : least_busy(first, m);
     consumer_restrict(b, consumer, RESTRICTION_DRAINING, until_ms);
     return consumer;
 }

@@ -83,6 +83,8 @@ leader_queue_new(struct broker *b, struct queue *q)
         struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         clear_in_flight_marks(x);
         consumer_new_saved(lq, x);
+        if (x->is_link)
+            selective_restore_groups(b, consumer_of(x));
     }
     pager_queue_init(b, lq);
     delays_begin(b, lq);
@@ -117,11 +119,14 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
          n = tree_next(n)) {
         struct session *x = CONTAINER_OF(n, struct session, in_session_order);
-        if (consumer_of(x) != NULL)
+        if (consumer_of(x) != NULL) {
             timer_cancel(b, &consumer_of(x)->restriction_end);
+            selective_end(b, consumer_of(x));
+        }
         mem_free(x->leader);
         x->leader = NULL;
     }
+    selective_queue_fini(lq);
     for (unsigned kind = 0; kind < LEADER_QUEUE_TIMERS; kind++)
         timer_cancel(b, &lq->timers[kind]);
     if (list_is_linked(&lq->in_dirty))

@@ -225,7 +225,9 @@ void
 link_attach(struct broker *b, struct request *login)
 {
     struct leader_queue *lq = NULL;
-    unsigned code = prepare_node(b, login);
+    unsigned code = selective_admit(b, login->login->link.selector);
+    if (code == 0)
+        code = prepare_node(b, login);
     if (code == 0)
         code = find_lq(b, &login->login->link, login->login->role, &lq);
     if (code == 0 && login->login->role == ROLE_SUBSCRIBER && lq->queue->topic != NULL)
@@ -240,6 +242,7 @@ link_attach(struct broker *b, struct request *login)
         c->consumer->is_presettled = login->login->link.is_presettled;
         c->consumer->link_options = c->link_options;
         c->consumer->round_robin_seq = ++lq->round_robin_seq;
+        selective_set_selector(b, c->consumer, login->login->link.selector);
         login->reply.id = c->consumer->session->id;
         session_set_identity(b, c, &login->login->identity);
     }

@@ -78,6 +78,7 @@ struct page_in {
     /* Tells waiting requests to expect no more messages, because no read is in progress
      * or the reads have stalled. Set only while deliver() runs. */
     bool is_finished;
+    bool was_starved; /* True if the latest step planned for a starved consumer. */
 };
 
 struct step {
@@ -277,10 +278,20 @@ reply_bytes(const struct step *s)
                : min_u64(API_ENTRIES * pager_average_bytes(s->q), LIMIT_RECEIVE_BYTES);
 }
 
+/* Returns true if the resident messages can be useless to a waiting consumer, because their
+ * message keys are blocked or the consumer is selective. Further page-in must then be limited. */
+static bool
+is_look_ahead(const struct step *s)
+{
+    return keys_are_used(s->q) ||
+           (selective_is_starved(s->lq) && list_is_empty(&s->lq->pager.polls) &&
+            waiting_ready(s->q, s->now_ms) != NULL);
+}
+
 /* Requests a page-in from the first due segment that all message keys share, even if
  * many resident messages sort before that segment. Does so only if a consumer cannot
- * receive any resident message, or if share_bytes allows a read in a `fair` queue. In a
- * queue with message keys, this search for other keys is called look-ahead. */
+ * receive any resident message, or if share_bytes allows a read in a `fair` queue. This
+ * search for other keys, or for a selective consumer's messages, is called look-ahead. */
 static void
 plan_look_ahead(struct step *s)
 {
@@ -291,7 +302,7 @@ plan_look_ahead(struct step *s)
     if (g == NULL || is_fetching(s->in, g) || !(s->is_starved || has_share))
         return;
     struct window window = s->window;
-    if (keys_are_used(s->q) && !pager_may_look_ahead(s->b, s->q)) {
+    if (is_look_ahead(s) && !pager_may_look_ahead(s->b, s->q)) {
         if (s->is_starved && g->front.ready_ms <= s->now_ms)
             s->lq->pager.look_ahead_until_ms = s->now_ms + REPORT_MS;
         return;
@@ -300,7 +311,7 @@ plan_look_ahead(struct step *s)
     if (!s->is_starved) {
         window.low_bytes = window.high_bytes = (uint64_t)s->in->share_bytes;
         s->in->share_bytes = 0;
-    } else if (keys_are_used(s->q)) {
+    } else if (is_look_ahead(s)) {
         window = adapt_window(s, g);
     }
     window.high_bytes = max_u64(window.high_bytes, reply_bytes(s));
@@ -567,15 +578,28 @@ page_in_on_demand(struct broker *b, struct leader_queue *lq)
     timer_advance(b, &lq->timers[TIMER_PAGE_IN], 0);
 }
 
+static bool
+may_have_due_segment(const struct queue *q, uint64_t now_ms)
+{
+    return has_waiting_segments(q) &&
+           (keys_are_used(q) ||
+            backlog_first_due(q, slice_of(NULL, 0), now_ms) != NULL);
+}
+
 bool
 page_in_is_expected(const struct broker *b, const struct leader_queue *lq)
 {
-    const struct queue *q = lq->queue;
-    if (!has_waiting_segments(q) ||
-        (lq->pager.page_in != NULL && lq->pager.page_in->is_finished))
-        return false;
-    return keys_are_used(q) ||
-           backlog_first_due(q, slice_of(NULL, 0), b->clock.time_ms) != NULL;
+    const struct page_in *in = lq->pager.page_in;
+    return may_have_due_segment(lq->queue, b->clock.time_ms) &&
+           (in == NULL || !in->is_finished);
+}
+
+bool
+page_in_may_look_further(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct page_in *in = lq->pager.page_in;
+    return may_have_due_segment(lq->queue, b->clock.time_ms) &&
+           (in == NULL || !in->is_finished || !in->was_starved);
 }
 
 void
@@ -643,7 +667,7 @@ page_in_step(struct broker *b, struct leader_queue *lq)
     if (s.in->key_passes == 0)
         restart_keys(s.in);
     polls_after_page_in(b, lq);
-    s.is_starved = pager_is_starved(b, lq);
+    s.in->was_starved = s.is_starved = pager_is_starved(b, lq);
     plan(&s);
     bool is_reading = run_fetches(&s);
     if (s.has_progress)

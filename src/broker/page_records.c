@@ -81,6 +81,7 @@ add_page_in(struct broker *b,
         q->totals.paged_in += builder->count;
         b->pager.tick_in_bytes += builder->memory_bytes;
         b->pager.later_in_bytes += builder->memory_bytes;
+        selective_wake(lq);
         dispatch_soon(b, lq);
     }
     bytes_fini(&builder->messages);
@@ -124,6 +125,7 @@ pager_drop_segments(struct broker *b,
     backlog_drop(b->state, q, record.segments);
     batch_add(b, lq, &record);
     bytes_fini(&encoded);
+    selective_wake(lq);
     dispatch_soon(b, lq);
     return before - q->counts.paged;
 }

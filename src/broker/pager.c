@@ -145,7 +145,7 @@ pager_has_consumers(const struct broker *b, const struct leader_queue *lq)
 bool
 pager_is_starved(const struct broker *b, const struct leader_queue *lq)
 {
-    return !list_is_empty(&lq->pager.polls) ||
+    return !list_is_empty(&lq->pager.polls) || selective_is_starved(lq) ||
            (leader_queue_has_demand(lq) &&
             waiting_ready(lq->queue, b->clock.time_ms) == NULL);
 }

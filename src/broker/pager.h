@@ -42,7 +42,7 @@ struct pager_limits {
     uint32_t key_bytes;
     uint32_t append_bytes; /* 1 MiB: the smallest page-out below the budget. */
     /* 256 MiB: if a queue has this many resident bytes, it stops paging in more
-     * messages to find message keys that are not blocked. */
+     * messages to find one that an idle consumer can receive. */
     uint64_t look_ahead_bytes;
     uint32_t compact_after_ms; /* 10 minutes. */
 };
@@ -162,11 +162,11 @@ struct window pager_measure(const struct broker *b, struct leader_queue *lq);
 bool pager_has_consumers(const struct broker *b, const struct leader_queue *lq);
 
 /* Returns true if a receive request waits for a page-in, or if a consumer waits while
- * no resident message can be delivered. */
+ * no resident message can be delivered to it. */
 bool pager_is_starved(const struct broker *b, const struct leader_queue *lq);
 
 /* Returns true if the queue has memory left to page in more messages in search of
- * message keys that are not blocked. */
+ * message keys that are not blocked, or of messages for a selective consumer. */
 bool pager_may_look_ahead(const struct broker *b, const struct queue *q);
 
 /* Returns true if page-in must wait for a later iteration, because this iteration has paged in
@@ -205,6 +205,10 @@ void page_in_on_demand(struct broker *b, struct leader_queue *lq);
 /* Returns true if a page-in may soon make more of the queue's messages deliverable, so
  * that a consumer must not be told that the queue is empty. */
 bool page_in_is_expected(const struct broker *b, const struct leader_queue *lq);
+
+/* Works like page_in_is_expected(), but for a selective consumer that has examined all resident
+ * messages. The result is true until look-ahead has read everything or has reached its limit. */
+bool page_in_may_look_further(const struct broker *b, const struct leader_queue *lq);
 
 /* Runs one page-in step when TIMER_PAGE_IN fires. */
 void page_in_step(struct broker *b, struct leader_queue *lq);

@@ -125,6 +125,10 @@ attach_session(struct broker *b,
         consumer->credit = a->state.credit;
         if (consumer->credit.drain != 0)
             list_push_back(&c->lq->draining, &consumer->in_draining);
+        selective_restore_groups(b, consumer);
+        selective_set_selector(b, consumer, a->selector);
+        for (uint32_t i = 0; i < a->exclusions.count; i++)
+            selective_exclude(b, consumer, &a->exclusions.ids[i]);
     }
     mark_sent(b, c, a);
     continue_emitting(b, consumer);

@@ -217,6 +217,8 @@ consumer_leave(struct broker *b, struct consumer *consumer)
     consumer_unrestrict(b, consumer);
     if (tree_is_linked(&consumer->in_ready))
         tree_remove(&consumer->lq->ready_consumers, &consumer->in_ready);
+    if (consumer->selective != NULL)
+        selective_update(b, consumer, false);
     if (list_is_linked(&consumer->in_draining))
         list_remove(&consumer->in_draining);
     consumer->next_emit = NULL;
@@ -396,6 +398,7 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
     struct record_session fields = {.session = x->number, .order = how.order};
     if (has_volatile)
         b->volatile_batch = batch_open_number(b);
+    selective_end(b, consumer);
     x->leader = NULL;
     mem_free(consumer);
     if (ending == ENDING_BY_OPERATOR)

@@ -194,6 +194,8 @@ settle_apply(struct broker *b,
              const struct settle_fields *settle)
 {
     consumer_message_leaves(c->consumer, m);
+    if (settle->is_undeliverable_here && c->is_link)
+        selective_exclude(b, c->consumer, &m->id);
     uint64_t required_batch = apply_outcome(b, m, settle);
     if (settle->reason == NULL)
         return required_batch;

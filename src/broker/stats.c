@@ -219,7 +219,7 @@ broker_queue_live(const struct broker *b,
     ret_live->copy_subscribers = lq->logged_in[QUEUE_COPY][ROLE_SUBSCRIBER];
     ret_live->tasks = lq->tasks;
     ret_live->polls = lq->poll_count;
-    ret_live->ready_consumers = lq->ready_consumers.count;
+    ret_live->ready_consumers = lq->ready_consumers.count + lq->ready_selective;
 }
 
 uint64_t

@@ -22,6 +22,7 @@ enum timer_kind {
     TIMER_COMPACT,        /* Queue: the next compaction step is due. */
     TIMER_REVOKE,         /* Queue: the search for revoked leases goes on. */
     TIMER_LIFETIME,       /* Queue with a reserved name: its lifetime is checked. */
+    TIMER_SEARCH,         /* Queue: the searches of selective consumers go on. */
     TIMER_PUSH,           /* Client: live statistics are due. */
     TIMER_SECRET,         /* Broker: the previous secret of an access key expires. */
     TIMER_RESTRICTION,    /* Consumer: its restriction ends. */

@@ -70,6 +70,8 @@ gateway_client_free(struct gateway *g, struct gateway_client *client)
     g->status.clients--;
     g->orphaned_bytes -= client->orphaned_bytes;
     mem_free(client->identity);
+    blob_put(client->selector);
+    mem_free(client->exclusions);
     mem_free(client->sent);
     mem_free(client);
 }
@@ -225,6 +227,10 @@ gateway_client_put_reattach(struct gateway *g, const struct gateway_client *clie
     a->state = client->reattach_state;
     if (client->identity != NULL)
         a->identity = *client->identity;
+    if (client->selector != NULL)
+        a->selector = blob_get(client->selector);
+    if (client->exclusions != NULL)
+        a->exclusions = *client->exclusions;
     a->sent_count = count;
     if (count > 0)
         memcpy(a->sent, client->sent + client->sent_from, count * sizeof *a->sent);
@@ -347,6 +353,20 @@ remove_sent_sorted(struct gateway_client *client,
     memmove(client->sent + client->sent_from, first, kept * sizeof *first);
 }
 
+/* Remembers the message of a confirmed settlement if the client has declared it undeliverable. */
+static void
+record_exclusion(struct gateway_client *client, const struct settle_fields *settle)
+{
+    if (!settle->is_undeliverable_here)
+        return;
+    if (client->exclusions == NULL)
+        client->exclusions = mem_calloc(1, sizeof *client->exclusions);
+    struct recent_exclusions *e = client->exclusions;
+    if (e->count == REATTACH_EXCLUSIONS_MAX)
+        memmove(e->ids, e->ids + 1, --e->count * sizeof *e->ids);
+    e->ids[e->count++] = settle->id;
+}
+
 /* Removes the deliveries that a committed transaction of the connection `conn` has settled. */
 static void
 remove_settled(struct gateway *g, uint64_t conn, const struct transaction *t)
@@ -364,6 +384,8 @@ remove_settled(struct gateway *g, uint64_t conn, const struct transaction *t)
             g, rpc_client_id(rpc_connection(conn), sorted[from].client));
         if (consumer != NULL && consumer->sent != NULL)
             remove_sent_sorted(consumer, sorted + from, to - from);
+        for (uint32_t i = from; consumer != NULL && i < to; i++)
+            record_exclusion(consumer, &sorted[i].settle);
     }
     mem_free(sorted);
 }
@@ -388,6 +410,8 @@ record_login(struct gateway_client *client,
     s->session = replied->reply.id;
     if (s->role == ROLE_SUBSCRIBER && client->identity == NULL)
         client->identity = mem_copy(&login->identity, sizeof login->identity);
+    if (login->link.selector != NULL && client->selector == NULL)
+        client->selector = blob_get(login->link.selector);
 }
 
 static void
@@ -416,6 +440,7 @@ record_reply(struct gateway *g,
     enum rpc_kind kind = pending->rpc.kind;
     if (kind == RPC_SETTLE && client->sent != NULL && reply->code == 0) {
         remove_sent(client, &pending->settle.id);
+        record_exclusion(client, &pending->settle);
     } else if (kind == RPC_CAPACITY && client->reattach_state.is_link &&
                reply->code == 0) {
         client->reattach_state.credit = pending->credit;

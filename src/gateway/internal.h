@@ -37,6 +37,9 @@ struct gateway_client {
     /* For a consumer, its identity (rpc/identity.h), which the gateway sends to a new
      * leader after a failover. NULL for other clients. */
     struct client_identity *identity;
+    /* An AMQP consumer's selector and exclusions, which a new leader also needs. Each may be NULL. */
+    struct blob *selector;
+    struct recent_exclusions *exclusions;
     /* The client's unacked deliveries are sent[sent_from] to sent[sent_end - 1], oldest
      * first. Most acks remove the first of them. */
     struct sent_message *sent;

@@ -19,6 +19,7 @@
 
 #include "base/mem.h"
 #include "queue/backlog.h"
+#include "queue/waiting.h"
 
 #include <assert.h>
 #include <string.h>
@@ -334,6 +335,14 @@ is_indexed_correctly(const struct queue *q,
            compare_sort_keys(&sort_key, &subqueue->sort_key) == 0;
 }
 
+/* Reports that the first message of a sub-queue may have become deliverable. */
+static void
+report_first(const struct queue *q, const struct subqueue *subqueue)
+{
+    if (q->waiting_changes != NULL && subqueue->state != SUBQUEUE_BLOCKED)
+        waiting_report(q->waiting_changes, first_of(subqueue));
+}
+
 static void
 update_eligible(const struct queue *q, struct message_key_group *key)
 {
@@ -345,6 +354,7 @@ update_eligible(const struct queue *q, struct message_key_group *key)
         subqueue->sort_key = sort_key_of(q, key, subqueue);
         if (is_eligible(q, key, subqueue))
             set_state(q->keys, subqueue, SUBQUEUE_ELIGIBLE);
+        report_first(q, subqueue);
     }
 }
 
@@ -439,9 +449,11 @@ keys_segment_changed(struct queue *q, struct slice key)
     struct message_key_group *group =
         q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
     for (struct subqueue *subqueue = group == NULL ? NULL : group->subqueues;
-         subqueue != NULL; subqueue = subqueue->next)
+         subqueue != NULL; subqueue = subqueue->next) {
         if (subqueue->state == SUBQUEUE_PAGED)
             set_state(q->keys, subqueue, SUBQUEUE_ELIGIBLE);
+        report_first(q, subqueue);
+    }
 }
 
 static void
@@ -554,6 +566,14 @@ keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now
         return NULL;
     bool is_behind_shared = backlog_precedes(first_shared_segment(q, now_ms), beside);
     return is_behind_shared || is_behind_key_segment(q, beside, now_ms) ? NULL : beside;
+}
+
+bool
+keys_is_next(const struct message *m, uint64_t now_ms)
+{
+    const struct subqueue *subqueue = *find_subqueue(m->queue->keys, m->key, m);
+    return subqueue->state != SUBQUEUE_BLOCKED && first_of(subqueue) == m &&
+           !is_behind_key_segment(m->queue, m, now_ms);
 }
 
 struct message *

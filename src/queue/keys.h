@@ -14,7 +14,7 @@
  * automatically. Each update is O(log n). A queue that does not use keys has no index.
  * The mode can change only while the queue is empty.
  *
- * Only src/queue, the pager and broker/failures.c use this header. Other code uses queue/waiting.h. */
+ * Only src/queue, the pager, broker/failures.c and broker/selective_rules.c use this header. Other code uses queue/waiting.h. */
 #ifndef HF_QUEUE_KEYS_H
 #define HF_QUEUE_KEYS_H
 
@@ -62,6 +62,10 @@ struct message *keys_ready(const struct queue *q, uint64_t now_ms);
  * that same reply. */
 struct message *
 keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms);
+
+/* Returns true if the waiting message m is the next one of its message key, the key may have
+ * another message in flight, and no segment for that key holds m back at now_ms. */
+bool keys_is_next(const struct message *m, uint64_t now_ms);
 
 /* Returns the resident message that directly precedes m in its message key, or NULL. key-mode
  * must be `ordered`, and m must be waiting or in flight. */

@@ -21,6 +21,7 @@ struct task_list;
 struct tenant;
 struct topic;
 struct msg_history;
+struct waiting_changes;
 
 enum message_state {
     MESSAGE_NONE, /* Not yet published, or removed. */
@@ -282,6 +283,9 @@ struct queue {
     struct tree messages; /* Waiting and in-flight messages by id. */
     struct tree dead;     /* Dead letters by id. */
     struct tree waiting;  /* Waiting messages in delivery order (queue/waiting.h). */
+    /* Leader only. If it is not NULL, this struct collects the positions at which messages become
+     * deliverable (queue/waiting.h). */
+    struct waiting_changes *waiting_changes;
     /* Leased messages by the end of their lease (queue/leased.h). */
     struct tree leased;
     struct keys *keys; /* The index of message keys (queue/keys.h). May be NULL. */

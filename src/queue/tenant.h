@@ -49,10 +49,12 @@ struct tenant {
     uint64_t usage[QUOTA_COUNT];
     struct tenant_rate message_rate;
     struct tenant_rate byte_rate;
-    /* The leader's limits on filter work (broker/filter_pace.h), for the tenant's publishes
-     * and for the archived messages that the tenant's queues read. */
+    /* The leader's limits on filter work (broker/filter_pace.h), for the tenant's publishes,
+     * for the archived messages that the tenant's queues read, and for the searches of the
+     * selective consumers of those queues (broker/selective.h). */
     uint64_t publish_filter_pace_ns;
     uint64_t archive_filter_pace_ns;
+    uint64_t search_pace_ns;
     /* The requests that this node has rejected because of each quota (broker/quota.h). */
     uint64_t rejected[QUOTA_COUNT];
     /* The values of `rejected` when the node last logged them. */

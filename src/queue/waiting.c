@@ -70,6 +70,8 @@ void
 waiting_add(struct queue *q, struct message *m)
 {
     m->in_waiting = (struct tree_node){0};
+    if (q->waiting_changes != NULL)
+        waiting_report(q->waiting_changes, m);
     tree_insert(&q->waiting, &m->in_waiting);
 }
 
@@ -202,4 +204,61 @@ waiting_walk_next(struct waiting_walk *walk, const struct message *m)
 {
     walk->last = (struct waiting_position){m->fields, m->ready_ms, m->order};
     return within(m->queue, walk, waiting_next(m));
+}
+
+void
+waiting_range_extend(struct waiting_range *range, struct waiting_range more)
+{
+    if (waiting_range_is_empty(more))
+        return;
+    if (waiting_range_is_empty(*range))
+        *range = more;
+    if (waiting_place_precedes(more.from, range->from))
+        range->from = more.from;
+    if (waiting_place_precedes(range->to, more.to))
+        range->to = more.to;
+}
+
+void
+waiting_report(struct waiting_changes *changes, const struct message *m)
+{
+    uint8_t priority = m->fields.priority;
+    struct waiting_range range = {waiting_place_of(m), {m->ready_ms, m->order + 1}};
+    changes->has_any = true;
+    if (!waiting_place_precedes(range.from, changes->ends[priority]))
+        return;
+    changes->priorities |= 1u << priority;
+    waiting_range_extend(&changes->ranges[priority], range);
+}
+
+void
+waiting_report_all(struct waiting_changes *changes)
+{
+    changes->has_any = true;
+    for (unsigned priority = 0; priority <= MESSAGE_PRIORITIES; priority++) {
+        changes->ranges[priority] =
+            (struct waiting_range){.to = changes->ends[priority]};
+        if (!waiting_range_is_empty(changes->ranges[priority]))
+            changes->priorities |= 1u << priority;
+    }
+}
+
+struct message *
+waiting_from(const struct queue *q, uint8_t priority, struct waiting_place place)
+{
+    const struct message key = {
+        .fields.priority = priority, .ready_ms = place.ready_ms, .order = place.order};
+    const struct tree_node *last = tree_last(&q->waiting);
+    /* Most searches have already reached the end of the queue. */
+    if (last == NULL || compare_with_key(&key, last) > 0)
+        return NULL;
+    struct message *m =
+        message_of(tree_lower(&q->waiting, &key, false, compare_with_key));
+    return m->fields.priority == priority ? m : NULL;
+}
+
+bool
+waiting_key_allows(const struct message *m, uint64_t now_ms)
+{
+    return !keys_are_used(m->queue) || keys_is_next(m, now_ms);
 }

@@ -75,4 +75,67 @@ struct message *waiting_walk_resume(const struct queue *q,
  * message in the iterator's time range, or NULL. */
 struct message *waiting_walk_next(struct waiting_walk *walk, const struct message *m);
 
+/* --- Searches for messages other than the first (broker/selective.h) --- */
+
+/* A position in the delivery order of one priority. */
+struct waiting_place {
+    uint64_t ready_ms;
+    uint64_t order;
+};
+
+/* The positions from `from` up to but not including `to`. */
+struct waiting_range {
+    struct waiting_place from;
+    struct waiting_place to;
+};
+
+#define WAITING_RANGE_EMPTY ((struct waiting_range){{0, 0}, {0, 0}})
+
+/* Collects the positions at which messages of a queue have started to wait, or have become the
+ * next message of their message key. The arrays are indexed by priority. */
+struct waiting_changes {
+    bool has_any; /* True if any message was reported. The reader resets this. */
+    /* One bit for each priority whose range may not be empty. The reader resets it. */
+    uint32_t priorities;
+    /* A range that contains all reported positions before `ends`. The reader resets it. */
+    struct waiting_range ranges[MESSAGE_PRIORITIES + 1];
+    /* The reader sets this to the position that none of its searches has passed. */
+    struct waiting_place ends[MESSAGE_PRIORITIES + 1];
+};
+
+static inline struct waiting_place
+waiting_place_of(const struct message *m)
+{
+    return (struct waiting_place){m->ready_ms, m->order};
+}
+
+static inline bool
+waiting_place_precedes(struct waiting_place a, struct waiting_place b)
+{
+    return a.ready_ms != b.ready_ms ? a.ready_ms < b.ready_ms : a.order < b.order;
+}
+
+static inline bool
+waiting_range_is_empty(struct waiting_range range)
+{
+    return !waiting_place_precedes(range.from, range.to);
+}
+
+/* Makes *range the smallest range that also contains `more`. */
+void waiting_range_extend(struct waiting_range *range, struct waiting_range more);
+
+/* Adds the position of the waiting message m to `changes`. */
+void waiting_report(struct waiting_changes *changes, const struct message *m);
+
+/* Adds all positions to `changes`. */
+void waiting_report_all(struct waiting_changes *changes);
+
+/* Returns the first waiting message that has this priority and is not before `place`, or NULL. */
+struct message *
+waiting_from(const struct queue *q, uint8_t priority, struct waiting_place place);
+
+/* Returns true if the queue's key-mode allows the waiting message m to be delivered out of turn at
+ * now_ms. If the queue has a key-mode, only the next message of each key can be. */
+bool waiting_key_allows(const struct message *m, uint64_t now_ms);
+
 #endif

@@ -109,6 +109,7 @@ code_login(struct codec *c, struct login_fields *l)
     CODE(c, l->link.may_share_topic_name);
     CODE(c, l->link.is_presettled);
     CODE(c, l->link.options);
+    code_blob(c, &l->link.selector);
     code_verdict(c, &l->link.verdict);
     code_node(c, &l->node);
     code_identity(c, &l->identity);
@@ -135,6 +136,7 @@ code_settle(struct codec *c, struct settle_fields *s)
 {
     CODE_ID(c, s->id);
     CODE(c, s->has_id);
+    CODE(c, s->is_undeliverable_here);
     CODE_UP_TO(c, s->outcome, OUTCOME_UNSEEN);
     if (CODE(c, s->has_retry))
         CODE_UP_TO(c, s->retry_ms, UINT64_C(1000) * LIMIT_EXTENDED_DELAY_SECS);
@@ -393,6 +395,10 @@ code_attach(struct codec *c, struct reattach *a)
     CODE(c, s->frames_sent);
     CODE(c, s->bytes_sent);
     code_identity(c, &a->identity);
+    code_blob(c, &a->selector);
+    CODE_UP_TO(c, a->exclusions.count, REATTACH_EXCLUSIONS_MAX);
+    for (uint32_t i = 0; i < a->exclusions.count; i++)
+        CODE_ID(c, a->exclusions.ids[i]);
     for (uint32_t i = 0; i < a->sent_count; i++) {
         CODE_ID(c, a->sent[i].id);
         CODE_UP_TO(c, a->sent[i].number, s->delivered);

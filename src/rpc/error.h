@@ -237,7 +237,10 @@ enum failure_kind {
       "work limit. Send a smaller message, or simplify the filters.") \
     X(FAILURE_FILTER_RATE, 647, FULL,                                                  \
       "Recent messages caused too much work for subscription filters. Publish more "   \
-      "slowly, or simplify the filters.")                                              \
+      "slowly, or simplify the filters.") \
+    X(FAILURE_SELECTORS, 648, FULL, \
+      "The long selectors of all consumers have reached their memory limit. Close some of " \
+      "those consumers, or use a selector of at most 256 bytes.")                                              \
     /* The audit log and notifications */                                              \
     X(FAILURE_EVENT_QUERY, 650, REQUEST,                                               \
       "Invalid after, count, name, from_ms, to_ms or subscribe.")                      \

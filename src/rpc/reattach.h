@@ -43,11 +43,20 @@ struct sent_message {
     uint64_t number; /* The delivery's sequence number for this client, from 1. */
 };
 
+/* The messages that an AMQP link has most recently returned with undeliverable-here. */
+#define REATTACH_EXCLUSIONS_MAX 64
+struct recent_exclusions {
+    uint32_t count;
+    struct uuid ids[REATTACH_EXCLUSIONS_MAX]; /* Oldest first. */
+};
+
 struct reattach {
     struct rpc_msg rpc; /* The kind is RPC_REATTACH. */
     struct reattach_state state;
     struct client_identity identity; /* Only used for a consumer. */
-    uint32_t sent_count;             /* At most REATTACH_SENT_MAX. */
+    struct blob *selector;           /* See link_fields.selector. */
+    struct recent_exclusions exclusions;
+    uint32_t sent_count; /* At most REATTACH_SENT_MAX. */
     struct sent_message sent[];
 };
 

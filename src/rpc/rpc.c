@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "rpc/admin_request.h"
 #include "rpc/api_request.h"
+#include "rpc/reattach.h"
 #include "rpc/transaction.h"
 
 #include <assert.h>
@@ -111,6 +112,7 @@ rpc_copy(const struct rpc_msg *asked)
         r->login = mem_copy(from->login, sizeof *r->login);
         share(r->login->publish.body);
         share(r->login->node.selector);
+        share(r->login->link.selector);
     } else if (asked->kind == RPC_ADMIN) {
         r->admin = mem_copy(from->admin, sizeof *r->admin);
         share(r->admin->publish.body);
@@ -164,6 +166,7 @@ free_request(struct request *r)
     if (r->rpc.kind == RPC_LOGIN && r->login != NULL) {
         blob_put(r->login->publish.body);
         blob_put(r->login->node.selector);
+        blob_put(r->login->link.selector);
         mem_free_secret(r->login);
     } else if (r->rpc.kind == RPC_ADMIN && r->admin != NULL) {
         blob_put(r->admin->publish.body);
@@ -206,6 +209,7 @@ rpc_free(struct rpc_msg *rpc)
         mem_free_secret(rpc);
         break;
     case RPC_REATTACH:
+        blob_put(((struct reattach *)(void *)rpc)->selector);
         mem_free_secret(rpc);
         break;
     case RPC_DELIVERY:

@@ -217,6 +217,8 @@ struct settle_fields {
     bool has_id;
     /* If set, for OUTCOME_RELEASE, retry_ms overrides the queue's retry delay. */
     bool has_retry;
+    /* If set, the message is not delivered to this AMQP link again. */
+    bool is_undeliverable_here;
     enum outcome outcome;
     uint64_t retry_ms;
     struct blob *reason; /* The consumer's failure reason from reason_new(), or NULL. */
@@ -367,6 +369,8 @@ struct link_fields {
     bool is_presettled;
     uint16_t options; /* A mask of enum link_option (rpc/link_options.h). */
     struct access_verdict verdict;
+    /* The text of a consumer's JMS selector, or NULL. The request owns this reference. */
+    struct blob *selector;
 };
 
 /* The proof of an earlier login, which a gateway presents when it reattaches the client

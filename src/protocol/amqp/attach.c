@@ -275,6 +275,9 @@ send_broker_login(struct amqp *a,
     fields->is_presettled = link->is_presettled;
     fields->options = link->options;
     amqp_node_fill_login(a, link, attach, r->login);
+    /* The selector of a topic subscriber belongs to its subscription. */
+    if (attach->ours.filters.selector.size > 0 && r->login->node.selector == NULL)
+        fields->selector = blob_copy(attach->ours.filters.selector);
     /* A presettled message needs no acknowledgement, so it counts against its queue's
      * limits until the broker learns that it was sent. A link with presettled
      * deliveries must therefore report each one that it sends. */

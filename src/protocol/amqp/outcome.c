@@ -56,6 +56,16 @@ amqp_reason_of(const struct amqp_link *link, const struct amqp_value *rejected)
     return reason;
 }
 
+bool
+amqp_is_undeliverable_here(const struct amqp_link *link, const struct amqp_value *state)
+{
+    if (state->descriptor != AMQP_MODIFIED || !(link->options & LINK_STANDARD_OUTCOMES))
+        return false;
+    struct amqp_fields f = amqp_fields_of(state);
+    amqp_skip(&f, 1); /* delivery-failed */
+    return amqp_next_bool(&f);
+}
+
 /* An unknown state requeues the message, so that the message is not lost. */
 enum outcome
 amqp_outcome_of(const struct amqp_link *link, const struct amqp_value *state)
@@ -116,6 +126,7 @@ settle_range(struct amqp *a,
         r->settle = (struct settle_fields){
             .id = u->message,
             .has_id = true,
+            .is_undeliverable_here = amqp_is_undeliverable_here(u->link, state),
             .outcome = amqp_outcome_of(u->link, state),
             .reason = reason == NULL ? NULL : blob_get(reason),
             .delivery_seq = u->delivery_seq,

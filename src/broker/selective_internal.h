@@ -1,0 +1,71 @@
+/* Defines the structures that selective.c and selective_rules.c share. */
+#ifndef HF_BROKER_SELECTIVE_INTERNAL_H
+#define HF_BROKER_SELECTIVE_INTERNAL_H
+
+#include "broker/internal.h"
+
+/* Records which waiting messages of one priority a consumer has examined. These are the
+ * messages before `end`, except for those in the range `again`. */
+struct search_cursor {
+    struct waiting_place end;
+    struct waiting_range again;
+};
+
+/* The state of a selective consumer. */
+struct selective {
+    struct consumer *consumer;
+    struct list_node in_members;
+    /* The node in searches.active or searches.idle. It is linked while the consumer can accept a
+     * message. */
+    struct list_node in_ready;
+    bool is_idle; /* True if in_ready is in searches.idle. */
+    bool has_selector;
+    /* True if an exclusion of a message that still existed was dropped. The consumer may then have
+     * skipped a message that it would now accept. */
+    bool has_forgotten;
+    struct predicate *selector; /* NULL if the selector is missing or invalid. */
+    uint64_t
+        selector_bytes; /* The consumer's part of selective_totals.selector_bytes. */
+    /* The work by which earlier turns were too long. The consumer skips turns to pay for it. */
+    uint64_t debt_steps;
+    struct list groups;     /* The groups that it owns, least recently used first. */
+    struct list exclusions; /* Oldest first. */
+    uint32_t group_count;
+    uint32_t exclusion_count;
+    struct search_cursor cursors[MESSAGE_PRIORITIES + 1]; /* Indexed by priority. */
+};
+
+/* The state of a queue that has had a selective consumer under this leader. */
+struct searches {
+    struct list members; /* All selective consumers. */
+    /* The ready consumers that may have messages to examine, in the order of their turns. */
+    struct list active;
+    struct list idle; /* The other ready consumers. */
+    struct map groups;
+    struct map exclusions;
+    struct waiting_changes changes; /* queue.waiting_changes points to this member. */
+    /* The work since the tenant's pace was last charged, in the steps of filter/view.h. */
+    uint64_t steps;
+};
+
+/* Returns true if the selector, the exclusions and the groups allow the delivery of m to the
+ * consumer. Adds the work to *steps. If the result is true, the caller must call rules_claim() and
+ * deliver m. */
+bool rules_accept(struct broker *b,
+                  const struct selective *s,
+                  const struct message *m,
+                  uint64_t *steps);
+
+/* Returns the result of rules_accept() without changing any state. For selective_check(). */
+bool rules_would_accept(const struct selective *s, const struct message *m);
+
+/* Makes the consumer the owner of the group of m, if m has a group without an owner. */
+void rules_claim(struct broker *b, struct selective *s, const struct message *m);
+
+/* Releases all groups of the consumer, and schedules a dispatch if others have skipped them. */
+void rules_release_groups(struct broker *b, struct selective *s);
+
+/* Frees the consumer's selector, exclusions and groups. */
+void rules_fini(struct broker *b, struct selective *s);
+
+#endif

@@ -1,0 +1,439 @@
+/* Decides whether a selective consumer accepts a message, and maintains the selectors, exclusions
+ * and groups on which that depends.
+ *
+ * A consumer's cursors never return to a message by themselves. If a rule that has excluded a
+ * message stops applying, this file must therefore report a change of the queue. */
+#include "broker/selective.h"
+
+#include "base/mem.h"
+#include "broker/selective_internal.h"
+#include "filter/predicate.h"
+#include "queue/keys.h"
+#include "queue/message_source.h"
+
+/* A selector text up to this size is covered by the memory that every link may use. */
+#define SHORT_SELECTOR_BYTES 256
+/* The memory limit for all longer selectors, and the limit for all groups and exclusions. Each is
+ * also at most a 16th of the node's memory for messages. */
+#define BUDGET_BYTES         (32u << 20)
+#define ENTRY_BYTES          96 /* The memory of a group or an exclusion. */
+/* The number of exclusions, and of groups without a message in flight, that a consumer may keep. */
+#define ENTRIES_MAX          16384
+/* That number while the node has used up its budget. */
+#define ENTRIES_MIN          16
+/* The number of exclusions that are examined to find one whose message is gone. */
+#define CANDIDATES_MAX       8
+#define CACHED_VIEWS         2048
+/* A view is not cached if an evaluation took more steps than this, which limits its size. */
+#define CACHED_VIEW_STEPS    2048
+#define HASH_STEPS           12 /* The cost of looking up a group or an exclusion. */
+
+/* The decoded properties of a message, which all selectors share. */
+struct cached_view {
+    /* These three fields identify the message. `body` is only compared, because the message may
+     * have been freed. It is NULL if the entry is empty. */
+    const struct blob *body;
+    struct uuid id;
+    uint32_t deliveries;
+    struct filter_view view;
+};
+
+struct exclusion {
+    struct map_node in_exclusions;
+    struct list_node in_consumer;
+    const struct selective *consumer;
+    struct uuid id;
+};
+
+/* A group is identified only by the keyed 64-bit hash of its message key. Two keys with the same
+ * hash would share a consumer, which is harmless. */
+struct group {
+    struct map_node in_groups;
+    struct list_node in_owner;
+    struct selective *owner;
+    bool was_skipped;  /* True if another consumer has skipped one of its messages. */
+    bool is_in_flight; /* Valid only in trim_groups(). */
+};
+
+static struct searches *
+searches_of(const struct selective *s)
+{
+    return s->consumer->lq->searches;
+}
+
+static uint64_t
+budget_bytes(const struct broker *b)
+{
+    return min_u64(BUDGET_BYTES, b->messages_max / 16);
+}
+
+static uint32_t
+entries_max(const struct broker *b)
+{
+    return b->selective.entries < budget_bytes(b) / ENTRY_BYTES ? ENTRIES_MAX
+                                                                : ENTRIES_MIN;
+}
+
+/* --- Selectors --- */
+
+unsigned
+selective_admit(const struct broker *b, const struct blob *selector)
+{
+    bool is_long = selector != NULL && selector->size > SHORT_SELECTOR_BYTES;
+    return is_long && b->selective.selector_bytes >= budget_bytes(b) ? FAILURE_SELECTORS
+                                                                     : 0;
+}
+
+void
+selective_set_selector(struct broker *b,
+                       struct consumer *consumer,
+                       const struct blob *text)
+{
+    if (text == NULL)
+        return;
+    selective_begin(consumer);
+    struct selective *s = consumer->selective;
+    s->has_selector = true;
+    s->selector = predicate_compile(FILTER_JMS_SELECTOR, blob_slice(text), NULL);
+    if (text->size > SHORT_SELECTOR_BYTES)
+        s->selector_bytes = text->size + predicate_size_bytes(s->selector);
+    b->selective.selector_bytes += s->selector_bytes;
+    b->selective.selectors++;
+}
+
+static void
+clear_view(struct cached_view *cached)
+{
+    if (cached->body != NULL)
+        filter_view_fini(&cached->view);
+    cached->body = NULL;
+}
+
+static void
+free_selector(struct broker *b, struct selective *s)
+{
+    struct selective_totals *totals = &b->selective;
+    predicate_put(s->selector);
+    totals->selector_bytes -= s->selector_bytes;
+    totals->selectors -= s->has_selector;
+    if (totals->selectors > 0 || totals->views == NULL)
+        return;
+    for (unsigned i = 0; i < CACHED_VIEWS; i++)
+        clear_view(&totals->views[i]);
+    mem_free(totals->views);
+    totals->views = NULL;
+}
+
+/* Initializes a view of m. `id` is the id of m, and must stay valid as long as the view. */
+static void
+view_init(struct filter_view *view, const struct message *m, const struct uuid *id)
+{
+    struct envelope envelope = envelope_of(m->body, &m->fields);
+    struct message_source source =
+        message_source_of(m->body->data, &m->fields, &envelope.labels);
+    source.id = id;
+    source.deliveries = m->deliveries;
+    filter_view_init(view, source);
+}
+
+/* A message whose evaluation reaches the work limit does not match. It stays in the queue. */
+static bool
+view_matches(const struct selective *s, struct filter_view *view)
+{
+    return s->selector != NULL && predicate_matches(s->selector, view) &&
+           !view->is_exhausted;
+}
+
+/* Evaluates the consumer's selector. The cache lets hundreds of selectors examine a message that
+ * is decoded only once. */
+static bool
+selector_matches(struct broker *b,
+                 const struct selective *s,
+                 const struct message *m,
+                 uint64_t *steps)
+{
+    if (b->selective.views == NULL)
+        b->selective.views = mem_calloc(CACHED_VIEWS, sizeof *b->selective.views);
+    /* The odd factor spreads the queues over the cache. */
+    uint64_t slot = (m->order + UINT64_C(761) * m->queue->number) % CACHED_VIEWS;
+    struct cached_view *cached = &b->selective.views[slot];
+    if (cached->body != m->body || cached->deliveries != m->deliveries ||
+        uuid_compare(&cached->id, &m->id) != 0) {
+        clear_view(cached);
+        cached->body = m->body;
+        cached->id = m->id;
+        cached->deliveries = m->deliveries;
+        view_init(&cached->view, m, &cached->id);
+    }
+    cached->view.steps = 0;
+    bool is_match = view_matches(s, &cached->view);
+    *steps += cached->view.steps;
+    if (cached->view.steps > CACHED_VIEW_STEPS || cached->view.is_exhausted)
+        clear_view(cached);
+    return is_match;
+}
+
+/* --- Exclusions --- */
+
+static uint64_t
+hash_exclusion(const struct selective *s, const struct uuid *id)
+{
+    return map_hash(id->b, UUID_SIZE) + s->consumer->session->number;
+}
+
+static bool
+is_same_exclusion(const void *key, const struct map_node *node)
+{
+    const struct exclusion *a = key;
+    const struct exclusion *b = CONTAINER_OF(node, struct exclusion, in_exclusions);
+    return a->consumer == b->consumer && uuid_compare(&a->id, &b->id) == 0;
+}
+
+static bool
+is_excluded(const struct selective *s, const struct uuid *id)
+{
+    if (s->exclusion_count == 0)
+        return false;
+    const struct exclusion key = {.consumer = s, .id = *id};
+    return map_find(&searches_of(s)->exclusions, hash_exclusion(s, id), &key,
+                    is_same_exclusion) != NULL;
+}
+
+static void
+free_exclusion(struct broker *b, struct selective *s, struct list_node *node)
+{
+    struct exclusion *e = CONTAINER_OF(node, struct exclusion, in_consumer);
+    map_remove(&searches_of(s)->exclusions, &e->in_exclusions);
+    list_remove(node);
+    mem_free(e);
+    s->exclusion_count--;
+    b->selective.entries--;
+}
+
+/* Frees one of the consumer's oldest exclusions if its message has left the queue, and returns
+ * true in that case. Exclusions that are still needed move to the end of the list. */
+static bool
+free_obsolete_exclusion(struct broker *b, struct selective *s)
+{
+    const struct queue *q = s->consumer->lq->queue;
+    for (unsigned i = 0; i < min_u64(CANDIDATES_MAX, s->exclusion_count); i++) {
+        struct list_node *node = list_first(&s->exclusions);
+        const struct exclusion *e = CONTAINER_OF(node, struct exclusion, in_consumer);
+        if (q->counts.paged == 0 && queue_message(q, &e->id) == NULL) {
+            free_exclusion(b, s, node);
+            return true;
+        }
+        list_remove(node);
+        list_push_back(&s->exclusions, node);
+    }
+    return false;
+}
+
+void
+selective_exclude(struct broker *b, struct consumer *consumer, const struct uuid *id)
+{
+    selective_begin(consumer);
+    struct selective *s = consumer->selective;
+    if (is_excluded(s, id))
+        return;
+    if (!free_obsolete_exclusion(b, s) && s->exclusion_count >= entries_max(b)) {
+        free_exclusion(b, s, list_first(&s->exclusions));
+        s->has_forgotten = true;
+    }
+    struct exclusion *e = mem_alloc(sizeof *e);
+    *e = (struct exclusion){.consumer = s, .id = *id};
+    map_insert(&searches_of(s)->exclusions, &e->in_exclusions, hash_exclusion(s, id));
+    list_push_back(&s->exclusions, &e->in_consumer);
+    s->exclusion_count++;
+    b->selective.entries++;
+    /* After a failover, other consumers may have skipped the message because of its group. */
+    const struct message *m = queue_message(consumer->lq->queue, id);
+    if (m != NULL && m->state == MESSAGE_WAITING)
+        waiting_report(&searches_of(s)->changes, m);
+}
+
+/* --- Groups --- */
+
+/* If a queue has a key-mode, that setting alone determines how its keys are delivered. */
+static bool
+has_group(const struct message *m)
+{
+    return m->fields.key_size > 0 && !keys_are_used(m->queue);
+}
+
+bool
+selective_needs_group(const struct consumer *consumer, const struct message *m)
+{
+    return (consumer->link_options & LINK_MESSAGE_GROUPS) && has_group(m);
+}
+
+static uint64_t
+hash_group(const struct message *m)
+{
+    struct slice key = message_key(m);
+    return map_hash(key.data, key.size);
+}
+
+static bool
+is_any_group(const void *key, const struct map_node *node)
+{
+    (void)key;
+    (void)node;
+    return true;
+}
+
+static struct group *
+find_group(const struct selective *s, const struct message *m)
+{
+    struct map_node *node =
+        map_find(&searches_of(s)->groups, hash_group(m), NULL, is_any_group);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct group, in_groups);
+}
+
+/* Returns the group of m if m must wait for another consumer, and otherwise NULL. A message that
+ * the group's owner has excluded may go to any consumer. */
+static struct group *
+blocking_group(const struct selective *s, const struct message *m)
+{
+    struct group *g = selective_needs_group(s->consumer, m) ? find_group(s, m) : NULL;
+    return g == NULL || g->owner == s || is_excluded(g->owner, &m->id) ? NULL : g;
+}
+
+static void
+release_group(struct broker *b, struct group *g)
+{
+    struct leader_queue *lq = g->owner->consumer->lq;
+    if (g->was_skipped) {
+        waiting_report_all(&lq->searches->changes);
+        dispatch_soon(b, lq);
+    }
+    map_remove(&lq->searches->groups, &g->in_groups);
+    list_remove(&g->in_owner);
+    g->owner->group_count--;
+    b->selective.entries--;
+    mem_free(g);
+}
+
+void
+rules_release_groups(struct broker *b, struct selective *s)
+{
+    LIST_FOREACH_SAFE (node, &s->groups)
+        release_group(b, CONTAINER_OF(node, struct group, in_owner));
+}
+
+/* Marks or unmarks the consumer's groups that have a message in flight to it. */
+static void
+mark_in_flight(const struct selective *s, bool is_in_flight)
+{
+    LIST_FOREACH (node, &s->consumer->session->unacked) {
+        const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        struct group *g = has_group(m) ? find_group(s, m) : NULL;
+        if (g != NULL && g->owner == s)
+            g->is_in_flight = is_in_flight;
+    }
+}
+
+/* Releases the consumer's least recently used groups if it has too many. A group with a message in
+ * flight is never released, because its next message could then overtake that one. Each pass over
+ * the unacked messages releases at least as many groups, so the average cost is constant. */
+static void
+trim_groups(struct broker *b, struct selective *s)
+{
+    uint32_t max = entries_max(b);
+    uint32_t unacked = s->consumer->session->unacked_count;
+    if (s->group_count < max + 2 * unacked)
+        return;
+    mark_in_flight(s, true);
+    LIST_FOREACH_SAFE (node, &s->groups) {
+        struct group *g = CONTAINER_OF(node, struct group, in_owner);
+        if (s->group_count <= max - max / 4 + unacked)
+            break;
+        if (!g->is_in_flight)
+            release_group(b, g);
+    }
+    mark_in_flight(s, false);
+}
+
+static void
+add_group(struct broker *b, struct selective *s, const struct message *m)
+{
+    struct group *g = mem_alloc(sizeof *g);
+    *g = (struct group){.owner = s};
+    map_insert(&searches_of(s)->groups, &g->in_groups, hash_group(m));
+    list_push_back(&s->groups, &g->in_owner);
+    s->group_count++;
+    b->selective.entries++;
+}
+
+void
+rules_claim(struct broker *b, struct selective *s, const struct message *m)
+{
+    if (!selective_needs_group(s->consumer, m))
+        return;
+    struct group *g = find_group(s, m);
+    if (g == NULL) {
+        trim_groups(b, s);
+        add_group(b, s, m);
+    } else if (g->owner == s) {
+        list_remove(&g->in_owner);
+        list_push_back(&s->groups, &g->in_owner);
+    }
+}
+
+void
+selective_restore_groups(struct broker *b, struct consumer *consumer)
+{
+    /* The options of a link are unknown until it is reattached. */
+    if (consumer->client != NULL && !(consumer->link_options & LINK_MESSAGE_GROUPS)) {
+        selective_end(b, consumer);
+        return;
+    }
+    LIST_FOREACH (node, &consumer->session->unacked) {
+        const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (!has_group(m))
+            continue;
+        selective_begin(consumer);
+        if (find_group(consumer->selective, m) == NULL)
+            add_group(b, consumer->selective, m);
+    }
+}
+
+/* --- All rules --- */
+
+bool
+rules_accept(struct broker *b,
+             const struct selective *s,
+             const struct message *m,
+             uint64_t *steps)
+{
+    *steps += s->exclusion_count > 0 ? HASH_STEPS : 0;
+    if (is_excluded(s, &m->id) ||
+        (s->has_selector && !selector_matches(b, s, m, steps)))
+        return false;
+    *steps += selective_needs_group(s->consumer, m) ? HASH_STEPS : 0;
+    struct group *g = blocking_group(s, m);
+    if (g != NULL)
+        g->was_skipped = true;
+    return g == NULL;
+}
+
+bool
+rules_would_accept(const struct selective *s, const struct message *m)
+{
+    struct filter_view view;
+    if (is_excluded(s, &m->id) || blocking_group(s, m) != NULL)
+        return false;
+    view_init(&view, m, &m->id);
+    bool is_match = !s->has_selector || view_matches(s, &view);
+    filter_view_fini(&view);
+    return is_match;
+}
+
+void
+rules_fini(struct broker *b, struct selective *s)
+{
+    rules_release_groups(b, s);
+    LIST_FOREACH_SAFE (node, &s->exclusions)
+        free_exclusion(b, s, node);
+    free_selector(b, s);
+}
