@@ -67,6 +67,7 @@ static const struct key KEYS[] = {
      true},
     TEXT_KEY("amqp-client-ca", amqp_client_ca, false),
     NUMBER_KEY("amqp-idle-secs", amqp_idle_secs, 1, 86400, false),
+    NUMBER_KEY("amqp-transaction-secs", amqp_transaction_secs, 1, 86400, false),
     {"auto-create", KEY_SWITCH, offsetof(struct config, auto_create), 0, 0, false},
     {"allow-plaintext", KEY_SWITCH, offsetof(struct config, allow_plaintext), 0, 0,
      false},
@@ -418,6 +419,7 @@ config_read(const char *path,
     c->drain_secs = 5;
     c->resident_bytes = 64u << 20;
     c->amqp_idle_secs = 60;
+    c->amqp_transaction_secs = 300;
     c->auto_create = true;
     c->log_level = LOG_INFO;
     enum status st = parse_file(f, c, error, error_size);

@@ -35,6 +35,9 @@
     X(DELETE_ON_NO_MESSAGES, 0x2d, "delete-on-no-messages:list")                       \
     X(DELETE_ON_NO_LINKS_OR_MESSAGES, 0x2e, "delete-on-no-links-or-messages:list")     \
     X(COORDINATOR, 0x30, "coordinator:list")                                           \
+    X(DECLARE, 0x31, "declare:list")                                                   \
+    X(DISCHARGE, 0x32, "discharge:list")                                               \
+    X(DECLARED, 0x33, "declared:list")                                                 \
     X(TRANSACTIONAL_STATE, 0x34, "transactional-state:list")                           \
     X(SASL_MECHANISMS, 0x40, "sasl-mechanisms:list")                                   \
     X(SASL_INIT, 0x41, "sasl-init:list")                                               \

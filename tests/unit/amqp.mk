@@ -9,6 +9,8 @@ tests_unit_test_amqp_SOURCES = $(AMQP_RIG) \
 	tests/unit/protocol/amqp/test_consumer.c \
 	tests/unit/protocol/amqp/test_content.c \
 	tests/unit/protocol/amqp/test_producer.c \
+	tests/unit/protocol/amqp/test_relay.c \
+	tests/unit/protocol/amqp/test_transactions.c \
 	tests/unit/protocol/amqp/test_standard.c \
 	tests/unit/protocol/amqp/test_topics.c
 tests_unit_test_amqp_LDADD = src/broker/libbroker.a $(AMQP_LIBS) $(UNIT_LIBS)

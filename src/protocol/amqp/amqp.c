@@ -8,7 +8,8 @@
 #include "protocol/amqp/amqp.h"
 
 #include "base/mem.h"
-#include "protocol/amqp/internal.h"
+#include "base/minmax.h"
+#include "protocol/amqp/transaction.h"
 
 #include <string.h>
 
@@ -53,8 +54,8 @@ set_due(struct amqp *a)
     if (a->is_due) {
         s->due_ms = s->tick->now_ms;
     } else if (a->phase == AMQP_PHASE_OPEN) {
-        uint64_t idle_ms = idle_deadline_ms(a), heartbeat_ms = heartbeat_deadline_ms(a);
-        s->due_ms = idle_ms < heartbeat_ms ? idle_ms : heartbeat_ms;
+        s->due_ms = min_u64(min_u64(idle_deadline_ms(a), heartbeat_deadline_ms(a)),
+                            amqp_transactions_deadline_ms(a));
     }
 }
 
@@ -116,6 +117,7 @@ static void
 tick(struct stream *s)
 {
     struct amqp *a = s->state;
+    amqp_transactions_expire(a);
     send_due(a);
     keep_alive(a);
     amqp_account(a);
@@ -257,7 +259,9 @@ static void
 on_reply(struct amqp *a, struct amqp_link *link, const struct request *r)
 {
     link->pending_requests--;
-    if (r->rpc.kind == RPC_PUBLISH)
+    if (r->rpc.kind == RPC_TRANSACTION && link->is_coordinator)
+        amqp_commit_replied(a, link, r);
+    else if (r->rpc.kind == RPC_PUBLISH || r->rpc.kind == RPC_TRANSACTION)
         amqp_publish_replied(a, link, r);
     else if (r->rpc.kind == RPC_SETTLE)
         amqp_settle_replied(a, link, r);
@@ -269,7 +273,7 @@ on_reply(struct amqp *a, struct amqp_link *link, const struct request *r)
         /* A failed link is detached only when the broker has replied to all its
          * requests, so check again after each reply. */
         amqp_link_fail(a, link, link->error);
-    if (r->rpc.kind == RPC_LOGIN || amqp_link_has_failed(link))
+    if (r->rpc.kind == RPC_LOGIN || link->is_coordinator || amqp_link_has_failed(link))
         amqp_account(a);
     if (a->stream->pending_requests == 0)
         a->stream->is_busy = false;
@@ -294,13 +298,25 @@ on_broker_event(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rp
     amqp_account(a);
 }
 
+/* Returns the client id of the link to which rpc belongs. */
+static uint32_t
+client_of(const struct rpc_msg *rpc)
+{
+    struct amqp_origin origin;
+    if (rpc->kind != RPC_TRANSACTION)
+        return rpc_client(rpc->conn);
+    memcpy(&origin, CONTAINER_OF(rpc, const struct request, rpc)->context,
+           sizeof origin);
+    return origin.client;
+}
+
 /* Routes an RPC message to its link. RPC_PROBE is ignored, because AMQP has no ping
  * that all clients reply to. */
 static void
 deliver(struct stream *s, struct rpc_msg *rpc)
 {
     struct amqp *a = s->state;
-    struct amqp_entry *entry = amqp_index_find(&a->links, rpc_client(rpc->conn));
+    struct amqp_entry *entry = amqp_index_find(&a->links, client_of(rpc));
     struct amqp_link *link =
         entry == NULL ? NULL : CONTAINER_OF(entry, struct amqp_link, in_connection);
     bool is_attached = link != NULL && !amqp_link_has_failed(link);
@@ -317,6 +333,10 @@ deliver(struct stream *s, struct rpc_msg *rpc)
         /* Close silently, because the broker's replies to the pending requests will
          * never arrive. */
         s->ending = ENDING_SILENT;
+    }
+    if (link != NULL && link->session == &a->held) {
+        amqp_link_free_if_unused(a, link);
+        amqp_account(a);
     }
     rpc_free(rpc);
     set_due(a);
@@ -353,6 +373,9 @@ open_state(struct stream *s)
     amqp_index_init(&a->sessions);
     amqp_index_init(&a->links);
     list_init(&a->due);
+    amqp_index_init(&a->transactions);
+    list_init(&a->expiring);
+    amqp_session_init(&a->held);
     return a;
 }
 
@@ -366,6 +389,9 @@ close_state(struct stream *s)
     while ((node = tree_first(&a->sessions)) != NULL)
         amqp_session_free(a,
                           CONTAINER_OF(node, struct amqp_session, in_connection.node));
+    while ((node = tree_first(&a->held.links)) != NULL)
+        amqp_link_free(a, CONTAINER_OF(node, struct amqp_link, in_session.node));
+    amqp_transactions_free(a);
     mem_free_secret(a);
 }
 

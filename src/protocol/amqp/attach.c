@@ -9,6 +9,8 @@
  * settled. */
 #include "protocol/amqp/internal.h"
 
+#include "protocol/amqp/transaction.h"
+
 #include <string.h>
 
 #define SEND_UNSETTLED 0
@@ -61,6 +63,9 @@ reply_terminus(const struct amqp_link *link, const struct amqp_attach *attach)
         .filters = attach->ours.filters,
     };
     t.filters.is_no_local = false;
+    if (link->is_coordinator)
+        t.capabilities = AMQP_CAP_LOCAL_TRANSACTIONS | AMQP_CAP_MULTI_TXNS_PER_SSN |
+                         AMQP_CAP_MULTI_SSNS_PER_TXN;
     t.distribution_mode = (struct amqp_value){.type = AMQP_SYMBOL,
                                               .encoded = slice_from_text(ENCODED_MOVE)};
     if (link->options & LINK_STANDARD_OUTCOMES) {
@@ -136,8 +141,11 @@ amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct request
     (void)read_attach(&performative, &attach);
     if (node->address_size > 0)
         attach.ours.address = slice_of(node->address, node->address_size);
-    if (link->is_producer)
+    if (link->is_producer) {
         link->max_message_bytes = reply->number;
+        /* The address is valid, because the client's address was parsed before and the address of a dynamic node comes from the broker. */
+        (void)amqp_address_parse(attach.ours.address, link->is_topic, &link->address);
+    }
     send_attach_reply(a, link, &attach,
                       reply->code == 0 ? AMQP_NO_ERROR : amqp_error_of(reply->code));
     amqp_link_forget_attach(a, link);
@@ -157,7 +165,7 @@ check_features(const struct amqp_link *link, const struct amqp_attach *attach)
 {
     const struct amqp_terminus *t = &attach->ours;
     if (t->descriptor == AMQP_COORDINATOR)
-        return AMQP_ERROR_OF("not-implemented", "Transactions are not supported.");
+        return AMQP_ERROR_OF("invalid-field", "A coordinator cannot be a source.");
     if (attach->receive_mode != RECEIVE_FIRST && !link->settles_second)
         return AMQP_ERROR_OF("not-implemented", "The rcv-settle-mode must be first.");
     if (t->is_dynamic && link->node_request != NODE_TEMPORARY)
@@ -213,14 +221,10 @@ static bool
 is_permitted(const struct amqp *a, struct amqp_link *link, struct slice name)
 {
     /* Only the broker knows the topic of a subscriber that a link looks up. */
-    if (a->identity.id_size == 0 || link->node_request == NODE_LOOK_UP)
-        return true;
-    amqp_renew_keys(a->context);
-    const struct access_key *key =
-        access_key_of(a->context->keys, a->identity.credential);
-    return key != NULL &&
-           access_check(key, name, link->is_producer ? ACCESS_PUBLISH : ACCESS_CONSUME,
-                        &link->verdict);
+    return link->node_request == NODE_LOOK_UP ||
+           amqp_is_permitted(a, name,
+                             link->is_producer ? ACCESS_PUBLISH : ACCESS_CONSUME,
+                             &link->verdict);
 }
 
 /* Returns true if the link may create the queue `name` although a topic has that name too. SQS
@@ -286,6 +290,37 @@ send_broker_login(struct amqp *a,
     a->accounted_bytes += performative.size;
 }
 
+/* Attaches the link if it is a coordinator or an anonymous relay, and otherwise returns false. Such
+ * a link has no queue, so the reply does not wait for the broker. */
+static bool
+attach_without_queue(struct amqp *a,
+                     struct amqp_link *link,
+                     const struct amqp_attach *attach)
+{
+    static const char rejected[] = "amqp:rejected:list";
+    const struct amqp_terminus *t = &attach->ours;
+    link->is_coordinator = link->is_producer && t->descriptor == AMQP_COORDINATOR;
+    link->is_relay = t->descriptor == AMQP_TARGET && t->address.size == 0 &&
+                     !t->is_dynamic && !t->is_malformed;
+    if (!link->is_coordinator && !link->is_relay)
+        return false;
+    struct slice outcomes = amqp_terminus_read(&attach->theirs, true).outcomes.data;
+    /* A shorter value is null or an empty array, and lists no outcome. */
+    link->forbids_rejected =
+        outcomes.size > sizeof "amqp:" &&
+        memmem(outcomes.data, outcomes.size, rejected, sizeof rejected - 1) == NULL;
+    link->options = LINK_OPTIONS_ALL;
+    link->is_topic = t->capabilities & AMQP_CAP_TOPIC;
+    link->settles_second = attach->receive_mode == RECEIVE_SECOND;
+    link->max_message_bytes =
+        link->is_relay ? LIMIT_MESSAGE_BYTES : AMQP_MAX_CONTROL_BYTES;
+    link->session->is_transacted = link->session->is_transacted || link->is_coordinator;
+    send_attach_reply(a, link, attach, AMQP_NO_ERROR);
+    if (a->stream->ending == ENDING_NONE)
+        amqp_grant_credit(a, link);
+    return true;
+}
+
 static struct amqp_error
 check_handle(const struct amqp *a, const struct amqp_session *session, uint32_t handle)
 {
@@ -323,6 +358,8 @@ amqp_on_attach(struct amqp *a,
         link->delivery_count = attach.delivery_count;
     else
         link->max_message_bytes = attach.max_message_bytes;
+    if (attach_without_queue(a, link, &attach))
+        return;
     struct amqp_address address;
     error = resolve(&attach, link, &address);
     struct slice name = amqp_address_name(&address);

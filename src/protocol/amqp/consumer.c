@@ -134,6 +134,17 @@ amqp_drained(struct amqp *a, struct amqp_link *link, uint64_t drain)
     update(a, link);
 }
 
+/* Returns true if the client must get a disposition for a revoked delivery. A transacted session
+ * gets none before it has sent an outcome. Qpid JMS sends no outcome for a delivery that the server
+ * has settled, so it would commit the results of a message that another consumer also processes. */
+static bool
+must_report_revocation(const struct amqp_unsettled *u)
+{
+    if (list_is_linked(&u->in_transaction))
+        return !u->is_settled;
+    return !u->link->session->is_transacted || !(u->link->options & LINK_TRANSACTIONS);
+}
+
 /* Forgets the delivery of a message that the broker has revoked. The link thereby never
  * stores more deliveries than the broker allows it to have in flight. */
 void
@@ -144,8 +155,9 @@ amqp_revoke(struct amqp *a, struct amqp_link *link, const struct uuid *message)
         struct amqp_unsettled *u = CONTAINER_OF(node, struct amqp_unsettled, in_link);
         if (uuid_compare(&u->message, message) != 0)
             continue;
-        amqp_settle(a, link, (uint32_t)u->in_session.number, 0);
-        amqp_unsettled_free(u);
+        if (must_report_revocation(u))
+            amqp_settle(a, link, (uint32_t)u->in_session.number, 0);
+        amqp_unsettled_drop(u);
         return;
     }
     LIST_FOREACH (node, &link->waiting) {

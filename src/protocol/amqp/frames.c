@@ -12,6 +12,9 @@
 
 #include "base/version.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
 struct amqp_frame
 amqp_frame_begin(struct amqp *a,
                  const struct amqp_session *session,
@@ -125,6 +128,32 @@ amqp_send_end(struct amqp *a, struct amqp_session *session, struct amqp_error er
 /* --- Dispositions --- */
 
 static void
+put_outcome(struct bytes *out, uint8_t outcome, struct amqp_error error)
+{
+    size_t list = amqp_begin_list(out, outcome);
+    if (error.condition != NULL)
+        put_error(out, error);
+    amqp_end(out, list, error.condition != NULL);
+}
+
+/* Appends the outcome "declared", or a transactional-state that contains the range's outcome. */
+static void
+put_transactional(struct bytes *out,
+                  const struct amqp_range *range,
+                  struct amqp_error error)
+{
+    char id[sizeof "4294967295"];
+    bool is_declared = range->outcome == AMQP_DECLARED;
+    (void)snprintf(id, sizeof id, "%" PRIu32, range->transaction);
+    size_t list =
+        amqp_begin_list(out, is_declared ? AMQP_DECLARED : AMQP_TRANSACTIONAL_STATE);
+    amqp_put_binary(out, slice_from_text(id));
+    if (!is_declared)
+        put_outcome(out, range->outcome, error);
+    amqp_end(out, list, is_declared ? 1 : 2);
+}
+
+static void
 send_disposition(struct amqp *a,
                  const struct amqp_session *session,
                  const struct amqp_range *range,
@@ -136,12 +165,10 @@ send_disposition(struct amqp *a,
     amqp_put_uint(f.out, range->first);
     amqp_put_uint(f.out, range->first + range->count - 1);
     amqp_put_bool(f.out, !range->is_unsettled);
-    if (range->outcome != 0) {
-        size_t state = amqp_begin_list(f.out, range->outcome);
-        if (error.condition != NULL)
-            put_error(f.out, error);
-        amqp_end(f.out, state, error.condition != NULL);
-    }
+    if (range->transaction != 0)
+        put_transactional(f.out, range, error);
+    else if (range->outcome != 0)
+        put_outcome(f.out, range->outcome, error);
     amqp_frame_end(&f, range->outcome != 0 ? 5 : 4);
 }
 
@@ -157,9 +184,11 @@ void
 amqp_send_rejected(struct amqp *a,
                    const struct amqp_link *link,
                    uint32_t id,
+                   uint32_t transaction,
                    struct amqp_error error)
 {
-    const struct amqp_range range = {id, 1, AMQP_REJECTED, true, link->settles_second};
+    const struct amqp_range range = {
+        id, 1, transaction, AMQP_REJECTED, true, link->settles_second};
     amqp_send_settled(a, link->session);
     send_disposition(a, link->session, &range, error);
 }
@@ -175,19 +204,30 @@ amqp_mark_due(struct amqp *a, struct amqp_session *session)
 /* A range never wraps around the 32-bit delivery id, because some clients cannot handle
  * that. */
 void
-amqp_settle(struct amqp *a, const struct amqp_link *link, uint32_t id, uint8_t outcome)
+amqp_settle_in(struct amqp *a,
+               const struct amqp_link *link,
+               uint32_t id,
+               uint32_t transaction,
+               uint8_t outcome)
 {
     struct amqp_range *range = &link->session->settled;
     bool is_unsettled = link->is_producer && link->settles_second;
     if (range->count > 0 && id == (uint64_t)range->first + range->count &&
         outcome == range->outcome && link->is_producer == range->is_producers &&
-        is_unsettled == range->is_unsettled) {
+        is_unsettled == range->is_unsettled && transaction == range->transaction) {
         range->count++;
         return;
     }
     amqp_send_settled(a, link->session);
-    *range = (struct amqp_range){id, 1, outcome, link->is_producer, is_unsettled};
+    *range = (struct amqp_range){
+        id, 1, transaction, outcome, link->is_producer, is_unsettled};
     amqp_mark_due(a, link->session);
+}
+
+void
+amqp_settle(struct amqp *a, const struct amqp_link *link, uint32_t id, uint8_t outcome)
+{
+    amqp_settle_in(a, link, id, 0, outcome);
 }
 
 /* --- Closing --- */

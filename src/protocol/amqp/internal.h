@@ -15,6 +15,7 @@
  *   producer.c  incoming transfers and their outcomes
  *   consumer.c  outgoing transfers: credit, windows, drain
  *   outcome.c   outcomes of outgoing transfers
+ *   coordinator.c, relay.c, transaction.c   see transaction.h
  *   link.c      a link's requests to the broker, and its teardown
  *   frames.c    frames that several files send
  *
@@ -27,10 +28,13 @@
 #include "protocol/amqp/amqp.h"
 #include "protocol/amqp/encode.h"
 #include "protocol/amqp/error.h"
+#include "protocol/amqp/frames.h"
+#include "protocol/amqp/link.h"
 #include "protocol/amqp/terminus.h"
 
 #define AMQP_FRAME_HEADER_BYTES 8 /* Also the size of a protocol header. */
 #define AMQP_MIN_FRAME_BYTES    512
+#define AMQP_REPLY_BYTES        48 /* The approximate size of a disposition frame. */
 /* The server's session windows are effectively unlimited. Link credit and TCP provide
  * flow control. */
 #define AMQP_WINDOW             INT32_MAX
@@ -38,7 +42,8 @@
 /* The capabilities that the server offers in its open frame, and in an attach reply if the
  * client desires them. JMS clients refuse to use a feature whose capability is missing. */
 #define AMQP_OFFERED_CAPABILITIES                                                      \
-    (AMQP_CAP_SOLE_CONNECTION | AMQP_CAP_SHARED_SUBS | AMQP_CAP_DELAYED_DELIVERY)
+    (AMQP_CAP_ANONYMOUS_RELAY | AMQP_CAP_SOLE_CONNECTION | AMQP_CAP_SHARED_SUBS |      \
+     AMQP_CAP_DELAYED_DELIVERY)
 
 /* The client index of a connection's registration with the leader. Links have lower indexes. */
 #define AMQP_REGISTRATION_CLIENT (RPC_CLIENTS - 1)
@@ -58,7 +63,7 @@ struct amqp_entry {
     uint64_t number;
 };
 
-/* A delivery that was sent to a consumer and has no outcome yet. */
+/* A delivery that was sent to a consumer and whose outcome has not taken effect. */
 struct amqp_unsettled {
     /* Keyed by the delivery-id, extended to 64 bits so that it does not wrap. */
     struct amqp_entry in_session;
@@ -66,12 +71,19 @@ struct amqp_unsettled {
     struct amqp_link *link;
     struct uuid message;
     uint32_t delivery_seq; /* See settle_fields.delivery_seq. */
+    /* The descriptor of the outcome that a transaction gives or once gave the delivery, or 0. */
+    uint8_t outcome;
+    /* True if the client has settled the delivery in a transaction. in_session is then in no tree. */
+    bool is_settled;
+    struct list_node
+        in_transaction; /* Linked while the outcome depends on a transaction. */
 };
 
 /* A producer's delivery, from its first frame to its outcome. */
 struct amqp_transfer {
     uint32_t id;
-    bool is_settled; /* True if the client does not want an outcome. */
+    uint32_t transaction; /* The id of the delivery's transaction, or 0. */
+    bool is_settled;      /* True if the client does not want an outcome. */
     bool is_resumed;
 };
 
@@ -128,7 +140,12 @@ struct amqp_link {
      * logged in. */
     struct access_verdict verdict;
 
-    /* Producers only. */
+    /* Producers only. Coordinator and anonymous relay links never log in at the broker. */
+    bool is_coordinator;
+    bool is_relay;
+    bool
+        forbids_rejected; /* True if the client's source lists outcomes, but not "rejected". */
+    struct amqp_address address; /* The queue or topic, for sends in transactions. */
     bool is_in_transfer; /* True if more frames of the current transfer will follow. */
     struct amqp_transfer transfer;
     struct bytes parts;
@@ -166,6 +183,8 @@ struct amqp_sending {
 struct amqp_range {
     uint32_t first;
     uint32_t count;
+    uint32_t
+        transaction; /* The id of the transaction to which the outcome refers, or 0. */
     uint8_t outcome; /* The outcome's descriptor, or 0 for no outcome. */
     bool is_producers;
     bool is_unsettled; /* If set, the disposition leaves it to the client to settle. */
@@ -176,6 +195,14 @@ struct amqp_session {
     struct list_node in_due;
     struct tree links;
     struct tree unsettled;
+    struct tree
+        enlisted; /* Unsettled deliveries that have an outcome in a transaction. */
+    /* The deliveries that ended without an outcome from the client all have keys from
+     * dropped_first up to, but excluding, dropped_end. */
+    uint64_t dropped_first;
+    uint64_t dropped_end;
+    bool
+        is_transacted; /* True if the session has had a coordinator or a transactional outcome. */
     struct list ready; /* Consumers that can send, served round-robin. */
     struct amqp_sending sending;
     struct amqp_range settled;
@@ -237,6 +264,14 @@ struct amqp {
     /* The producer for whose incomplete message src/net reserves memory, or NULL. */
     struct amqp_link *partial;
     size_t parts_bytes; /* The total size of all incomplete messages. */
+    struct tree transactions;
+    struct list expiring; /* The transactions whose timeout is running, by deadline. */
+    uint32_t last_transaction;
+    size_t
+        transaction_bytes; /* The total size of the parts of all open transactions. */
+    /* A session that the client does not see. It has the consumers that the client has detached
+     * while transactions had some of their deliveries. Their key is their client id. */
+    struct amqp_session held;
     /* The memory of sessions, links and their data. See amqp_account(). */
     size_t accounted_bytes;
 };
@@ -261,8 +296,17 @@ void amqp_on_sasl(struct amqp *a, const struct amqp_value *performative);
 void amqp_check_access(struct amqp *a);
 /* Replaces t->keys with the node's current access keys. */
 void amqp_renew_keys(struct amqp_thread_context *t);
+/* Returns true if the connection is anonymous, or if its access key may have a permission in
+ * `needed` on the named queue or topic. For an access key, sets *ret_verdict as access_check() does. */
+bool amqp_is_permitted(const struct amqp *a,
+                       struct slice name,
+                       uint8_t needed,
+                       struct access_verdict *ret_verdict);
 
 /* --- session.c --- */
+
+/* Initializes the lists and trees of a zeroed session. */
+void amqp_session_init(struct amqp_session *session);
 
 /* Handles a performative on the given channel. payload is the rest of the frame. Closes
  * the connection on a protocol violation. */
@@ -404,124 +448,11 @@ void amqp_on_disposition(struct amqp *a,
 void
 amqp_settle_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
 
-/* --- link.c --- */
-
-/* Initializes an empty tree of struct amqp_entry, ordered by number. */
-void amqp_index_init(struct tree *index);
-/* Returns the entry with the given number, or NULL. */
-struct amqp_entry *amqp_index_find(const struct tree *index, uint64_t number);
-
-/* Returns the first entry whose number is at least the given number, or NULL. */
-struct amqp_entry *amqp_index_from(const struct tree *index, uint64_t number);
-
-/* Creates a link in the session. If out of memory, ends the connection and returns
- * NULL. */
-struct amqp_link *
-amqp_link_new(struct amqp *a, struct amqp_session *session, uint32_t handle);
-/* Creates a request that goes to the broker at the end of the event loop iteration. The
- * caller fills in its fields. size is the number of bytes that the request will own. If
- * out of memory, ends the connection and returns NULL. */
-struct request *amqp_link_request(struct amqp *a,
-                                  struct amqp_link *link,
-                                  enum rpc_kind kind,
-                                  struct slice context,
-                                  size_t size);
-
-/* Stops the link, and detaches it with an error once the broker has replied to all its
- * requests. If the link has already failed, the first error is used. */
-void amqp_link_fail(struct amqp *a, struct amqp_link *link, struct amqp_error error);
-/* Frees the link. The broker requeues the link's unacknowledged messages. */
-void amqp_link_free(struct amqp *a, struct amqp_link *link);
-
-/* Frees the link's stored attach performative, if there is one. */
-void amqp_link_forget_attach(struct amqp *a, struct amqp_link *link);
-
-/* Discards the frames that a producer has sent for its current message. */
-void amqp_link_forget_parts(struct amqp *a, struct amqp_link *link);
-/* Removes d from the link's waiting list. The caller takes ownership of d. */
-void amqp_link_unqueue(struct amqp_link *link, struct delivery *d);
-
-/* Removes an unsettled delivery from its session and link, and frees it. */
-void amqp_unsettled_free(struct amqp_unsettled *u);
-/* Reports the connection's memory to src/net in stream.stored_bytes. The structs of
- * logged-in links and their sessions are left out, because the broker's limit on the
- * number of links already bounds them. */
-void amqp_account(struct amqp *a);
-/* Adds the size of the message's body to this connection's memory if the link is
- * currently sending that message. Call it when the queue has released the body, so that
- * only this connection keeps it in memory. */
-void amqp_account_sending(struct amqp *a,
-                          const struct amqp_link *link,
-                          const struct uuid *message);
-
-/* Frees the delivery that a session was sending, and clears *sending. */
-void amqp_sending_fini(struct amqp *a, struct amqp_sending *sending);
-
 /* Returns true if the link is failing or was detached with an error. */
 static inline bool
 amqp_link_has_failed(const struct amqp_link *link)
 {
     return link->error.condition != NULL;
 }
-
-/* --- frames.c --- */
-
-/* A frame that is being written. The caller appends its fields to out. */
-struct amqp_frame {
-    struct bytes *out;
-    size_t begin;
-    size_t list;
-};
-
-/* Begins a frame on the session's channel, or on channel 0 if session is NULL. */
-struct amqp_frame amqp_frame_begin(struct amqp *a,
-                                   const struct amqp_session *session,
-                                   uint8_t performative);
-
-/* Completes the frame. fields is the number of fields that were appended. */
-void amqp_frame_end(const struct amqp_frame *frame, uint32_t fields);
-/* Updates the frame's size after a payload has been appended. */
-void amqp_frame_extend(const struct amqp_frame *frame);
-
-/* Sends the server's open frame. */
-void amqp_send_open(struct amqp *a);
-/* Sends a flow frame with the state of the session and, unless link is NULL, of the
- * link. */
-void amqp_send_flow(struct amqp *a,
-                    const struct amqp_session *session,
-                    const struct amqp_link *link);
-
-/* Sends the session's pending disposition, and then a detach with the link's error, if
- * any. */
-void amqp_send_detach(struct amqp *a, const struct amqp_link *link, bool is_closed);
-
-/* Sends the session's pending disposition, and then rejects the producer's delivery
- * with the given id. */
-void amqp_send_rejected(struct amqp *a,
-                        const struct amqp_link *link,
-                        uint32_t id,
-                        struct amqp_error error);
-/* Settles a delivery with an outcome descriptor, or with no outcome if outcome is 0.
- * The disposition is sent by amqp_send_settled(), at the latest at the end of the event
- * loop iteration. */
-void
-amqp_settle(struct amqp *a, const struct amqp_link *link, uint32_t id, uint8_t outcome);
-
-/* Sends the session's pending disposition, if there is one. */
-void amqp_send_settled(struct amqp *a, struct amqp_session *session);
-/* Schedules the session for sending at the end of the event loop iteration. */
-void amqp_mark_due(struct amqp *a, struct amqp_session *session);
-/* Ends the connection, and sends a close frame if the AMQP headers have been exchanged.
- * Does nothing if the connection is already ending. */
-void amqp_close(struct amqp *a, enum ending ending, struct amqp_error error);
-/* Like amqp_close(), for a node that cannot continue to serve its clients. The unsettled
- * deliveries of the connection then do not count towards max-deliveries. */
-void amqp_close_for_node(struct amqp *a, enum ending ending, struct amqp_error error);
-/* Sends the session's pending disposition, and then an end frame with the error, if any. */
-void
-amqp_send_end(struct amqp *a, struct amqp_session *session, struct amqp_error error);
-/* Returns true if all fields that were read with the cursor `f` were valid. Otherwise
- * closes the connection and returns false. */
-bool amqp_check_fields(struct amqp *a, const struct amqp_fields *f) MUST_USE;
 
 #endif

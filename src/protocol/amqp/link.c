@@ -6,7 +6,6 @@
 
 #include "base/mem.h"
 
-#define REPLY_BYTES          48 /* The approximate size of a disposition frame. */
 /* Memory up to this size is not reported to src/net. */
 #define FREE_ACCOUNTED_BYTES 8192
 
@@ -95,7 +94,7 @@ amqp_link_request(struct amqp *a,
     if (r != NULL && kind == RPC_LOGIN)
         link->login = s->ops->log_in(s, r);
     else if (r != NULL)
-        stream_send_request(s, r, size, REPLY_BYTES);
+        stream_send_request(s, r, size, AMQP_REPLY_BYTES);
     if (r == NULL || link->login == NULL) {
         s->ending = ENDING_NO_MEMORY;
         return NULL;
@@ -136,9 +135,54 @@ amqp_link_unqueue(struct amqp_link *link, struct delivery *d)
 void
 amqp_unsettled_free(struct amqp_unsettled *u)
 {
-    tree_remove(&u->link->session->unsettled, &u->in_session.node);
+    if (list_is_linked(&u->in_transaction)) {
+        amqp_unsettled_mark_settled(u);
+        list_remove(&u->in_transaction);
+    } else {
+        tree_remove(&u->link->session->unsettled, &u->in_session.node);
+    }
     list_remove(&u->in_link);
     mem_free(u);
+}
+
+void
+amqp_unsettled_mark_settled(struct amqp_unsettled *u)
+{
+    if (!u->is_settled)
+        tree_remove(&u->link->session->enlisted, &u->in_session.node);
+    u->is_settled = true;
+}
+
+static void
+record_dropped(const struct amqp_unsettled *u)
+{
+    struct amqp_session *session = u->link->session;
+    uint64_t number = u->in_session.number;
+    if (session->dropped_end == 0 || number < session->dropped_first)
+        session->dropped_first = number;
+    if (number >= session->dropped_end)
+        session->dropped_end = number + 1;
+}
+
+/* If the delivery is already in a transaction, the broker rejects that transaction's commit. */
+void
+amqp_unsettled_drop(struct amqp_unsettled *u)
+{
+    record_dropped(u);
+    amqp_unsettled_free(u);
+}
+
+void
+amqp_unsettled_requeue(struct amqp *a, struct amqp_unsettled *u, enum outcome outcome)
+{
+    struct request *r = amqp_link_request(a, u->link, RPC_SETTLE, slice_of(NULL, 0), 0);
+    if (r != NULL)
+        r->settle = (struct settle_fields){.id = u->message,
+                                           .has_id = true,
+                                           .outcome = outcome,
+                                           .delivery_seq = u->delivery_seq};
+    amqp_account_sending(a, u->link, &u->message);
+    amqp_unsettled_free(u);
 }
 
 /* The broker's link limit already covers the memory of each logged-in link and of one
@@ -152,7 +196,8 @@ amqp_account(struct amqp *a)
     size_t covered =
         a->logins * sizeof(struct amqp_link) + sessions * sizeof(struct amqp_session);
     size_t reserved = a->partial == NULL ? 0 : a->partial->parts.size;
-    size_t accounted = a->accounted_bytes - covered + a->parts_bytes - reserved;
+    size_t accounted =
+        a->accounted_bytes - covered + a->parts_bytes - reserved + a->transaction_bytes;
     a->stream->stored_bytes = accounted > FREE_ACCOUNTED_BYTES ? accounted : 0;
 }
 
@@ -176,22 +221,28 @@ amqp_sending_fini(struct amqp *a, struct amqp_sending *sending)
     *sending = (struct amqp_sending){0};
 }
 
-/* Stops all transfers on the link and discards its deliveries. */
 static void
-stop(struct amqp *a, struct amqp_link *link)
+stop_transfers(struct amqp *a, struct amqp_link *link)
 {
     amqp_link_forget_parts(a, link);
     if (link->session->sending.link == link)
         amqp_sending_fini(a, &link->session->sending);
     if (list_is_linked(&link->in_ready))
         list_remove(&link->in_ready);
+}
+
+/* Stops all transfers on the link and discards its deliveries. */
+static void
+stop(struct amqp *a, struct amqp_link *link)
+{
+    stop_transfers(a, link);
     LIST_FOREACH_SAFE (node, &link->waiting) {
         struct delivery *d = CONTAINER_OF(node, struct delivery, rpc.in_queue);
         amqp_link_unqueue(link, d);
         rpc_free(&d->rpc);
     }
     LIST_FOREACH_SAFE (node, &link->unsettled)
-        amqp_unsettled_free(CONTAINER_OF(node, struct amqp_unsettled, in_link));
+        amqp_unsettled_drop(CONTAINER_OF(node, struct amqp_unsettled, in_link));
 }
 
 /* Logs the link out at the broker. If the connection is ending, src/net does this
@@ -230,4 +281,56 @@ amqp_link_free(struct amqp *a, struct amqp_link *link)
     tree_remove(&a->links, &link->in_connection.node);
     a->accounted_bytes -= sizeof *link;
     mem_free(link);
+}
+
+/* --- Links that a transaction keeps logged in --- */
+
+static bool
+is_in_transaction(const struct amqp_link *link)
+{
+    LIST_FOREACH (node, &link->unsettled)
+        if (list_is_linked(
+                &CONTAINER_OF(node, struct amqp_unsettled, in_link)->in_transaction))
+            return true;
+    return false;
+}
+
+void
+amqp_link_close(struct amqp *a, struct amqp_link *link)
+{
+    if (a->stream->ending != ENDING_NONE || !is_in_transaction(link)) {
+        amqp_link_free(a, link);
+        return;
+    }
+    enum outcome outcome =
+        link->login->account.is_orderly ? OUTCOME_UNSEEN : OUTCOME_INTERRUPTED;
+    /* If the connection is lost before the discharge, the remaining deliveries must count. */
+    link->login->account.is_orderly = false;
+    stop_transfers(a, link);
+    amqp_set_credit(a, link, 0, false);
+    LIST_FOREACH_SAFE (node, &link->unsettled) {
+        struct amqp_unsettled *u = CONTAINER_OF(node, struct amqp_unsettled, in_link);
+        if (list_is_linked(&u->in_transaction)) {
+            amqp_unsettled_mark_settled(u);
+        } else {
+            record_dropped(u);
+            amqp_unsettled_requeue(a, u, outcome);
+        }
+    }
+    tree_remove(&link->session->links, &link->in_session.node);
+    link->is_detached = true;
+    link->session = &a->held;
+    link->in_session.number = link->in_connection.number;
+    tree_insert(&a->held.links, &link->in_session.node);
+}
+
+void
+amqp_link_free_if_unused(struct amqp *a, struct amqp_link *link)
+{
+    if (link->session != &a->held || link->pending_requests > 0 ||
+        !list_is_empty(&link->unsettled))
+        return;
+    if (link->login != NULL)
+        link->login->account.is_orderly = true;
+    amqp_link_free(a, link);
 }

@@ -43,6 +43,20 @@ amqp_check_access(struct amqp *a)
                           "The access key was deleted, or its secret has changed."));
 }
 
+bool
+amqp_is_permitted(const struct amqp *a,
+                  struct slice name,
+                  uint8_t needed,
+                  struct access_verdict *ret_verdict)
+{
+    if (a->identity.id_size == 0)
+        return true;
+    amqp_renew_keys(a->context);
+    const struct access_key *key =
+        access_key_of(a->context->keys, a->identity.credential);
+    return key != NULL && access_check(key, name, needed, ret_verdict);
+}
+
 /* --- SASL --- */
 
 /* Authenticates as the access key id. authzid is the SASL authorization identity, which

@@ -6,6 +6,9 @@
  * redelivered. */
 #include "protocol/amqp/internal.h"
 
+#include "base/minmax.h"
+#include "protocol/amqp/transaction.h"
+
 #include <string.h>
 
 /* Identifies a delivery whose settlement the client wants confirmed. The struct is sent
@@ -88,6 +91,23 @@ amqp_outcome_of(const struct amqp_link *link, const struct amqp_value *state)
     return is_failed ? OUTCOME_FAILED : OUTCOME_UNSEEN;
 }
 
+/* Returns the request that gives the delivery u the outcome in `state`. The result has its own
+ * reference to `reason`, which may be NULL. */
+static struct settle_fields
+settle_of(const struct amqp_unsettled *u,
+          const struct amqp_value *state,
+          struct blob *reason)
+{
+    return (struct settle_fields){
+        .id = u->message,
+        .has_id = true,
+        .is_undeliverable_here = amqp_is_undeliverable_here(u->link, state),
+        .outcome = amqp_outcome_of(u->link, state),
+        .reason = reason == NULL ? NULL : blob_get(reason),
+        .delivery_seq = u->delivery_seq,
+    };
+}
+
 /* Settles the unsettled deliveries from range[0] to range[1], which are keys of
  * session->unsettled. A range can cover millions of deliveries, so the function stops
  * at LIMIT_PENDING_REQUESTS and continues when the frame is parsed again. */
@@ -123,19 +143,104 @@ settle_range(struct amqp *a,
         struct request *r = amqp_link_request(a, u->link, RPC_SETTLE, context, 0);
         if (r == NULL)
             break;
-        r->settle = (struct settle_fields){
-            .id = u->message,
-            .has_id = true,
-            .is_undeliverable_here = amqp_is_undeliverable_here(u->link, state),
-            .outcome = amqp_outcome_of(u->link, state),
-            .reason = reason == NULL ? NULL : blob_get(reason),
-            .delivery_seq = u->delivery_seq,
-        };
+        r->settle = settle_of(u, state, reason);
         amqp_account_sending(a, u->link, &u->message);
         amqp_unsettled_free(u);
     }
     blob_put(reason);
 }
+
+/* --- Outcomes in transactions --- */
+
+/* Returns the outcome in a transactional-state, or a null if there is none. */
+static struct amqp_value
+outcome_in(const struct amqp_value *state)
+{
+    struct amqp_fields f = amqp_fields_of(state);
+    amqp_skip(&f, 1); /* txn-id */
+    return amqp_next(&f);
+}
+
+/* Notes that the client has settled the deliveries in the range that are already in a transaction.
+ * Their outcomes do not change. Returns the number of these deliveries. */
+static uint64_t
+settle_enlisted(const struct amqp_session *session, const uint64_t range[2])
+{
+    struct amqp_entry *entry;
+    uint64_t count = 0;
+    for (; (entry = amqp_index_from(&session->enlisted, range[0])) != NULL &&
+           entry->number <= range[1];
+         count++)
+        amqp_unsettled_mark_settled(
+            CONTAINER_OF(entry, struct amqp_unsettled, in_session));
+    return count;
+}
+
+/* Adds the unsettled deliveries in the range to the transaction that `state` names, and returns
+ * their number. If the transaction is unknown, detaches the links of the deliveries.
+ *
+ * Two kinds of deliveries are left for settle_range(), which requeues them. One kind is on a link
+ * without transactions. The other kind was rolled back, and the client now settles it without
+ * replacing its old state. */
+static uint64_t
+enlist_range(struct amqp *a,
+             struct amqp_session *session,
+             const uint64_t range[2],
+             const struct amqp_value *state,
+             bool is_settled)
+{
+    struct amqp_transaction *t =
+        amqp_transaction_find(a, amqp_transaction_id_of(state));
+    const struct amqp_value outcome = outcome_in(state);
+    bool needs_reason = outcome.descriptor == AMQP_REJECTED;
+    struct blob *reason = NULL;
+    struct amqp_entry *entry;
+    uint64_t count = 0;
+    for (uint64_t next = range[0];
+         (entry = amqp_index_from(&session->unsettled, next)) != NULL &&
+         entry->number <= range[1];
+         count++) {
+        struct amqp_unsettled *u =
+            CONTAINER_OF(entry, struct amqp_unsettled, in_session);
+        next = entry->number + 1;
+        if (!(u->link->options & LINK_TRANSACTIONS)) {
+            amqp_transaction_fail(a, t, AMQP_NO_TRANSACTIONS_ERROR);
+        } else if (t != NULL) {
+            if (needs_reason)
+                reason = amqp_reason_of(u->link, &outcome);
+            needs_reason = false;
+            struct settle_fields settle = settle_of(u, &outcome, reason);
+            u->outcome = is_outcome(&outcome) ? outcome.descriptor : AMQP_RELEASED;
+            amqp_transaction_settle(a, t, u, &settle);
+            session->is_transacted = true;
+        } else if (u->outcome == 0 || !is_settled) {
+            amqp_link_fail(a, u->link, AMQP_UNKNOWN_TRANSACTION_ERROR);
+        }
+    }
+    blob_put(reason);
+    return count;
+}
+
+/* Handles a disposition with a transactional-state. The transaction fails if the range includes a
+ * delivery that has already ended, because the message may have gone to another consumer. */
+static void
+on_transactional(struct amqp *a,
+                 struct amqp_session *session,
+                 const uint64_t range[2],
+                 const struct amqp_value *state,
+                 bool is_settled)
+{
+    uint64_t found = is_settled ? settle_enlisted(session, range) : 0;
+    found += enlist_range(a, session, range, state, is_settled);
+    uint64_t end = min_u64(range[1] + 1, session->next_delivery);
+    if (found < end - range[0] && range[0] < session->dropped_end &&
+        end > session->dropped_first)
+        amqp_transaction_fail(a,
+                              amqp_transaction_find(a, amqp_transaction_id_of(state)),
+                              amqp_error_of(FAILURE_DELIVERY_ENDED));
+}
+
+/* --- Dispositions and replies --- */
 
 void
 amqp_on_disposition(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
@@ -149,7 +254,10 @@ amqp_on_disposition(struct amqp *a, struct amqp_session *session, struct amqp_fi
         /* Ignore a disposition that the client sends as a producer, because the server
          * settles a producer's deliveries without waiting for the client. */
         return;
-    if (!is_settled && (state.type == AMQP_NULL || state.descriptor == AMQP_RECEIVED))
+    bool is_transactional = state.descriptor == AMQP_TRANSACTIONAL_STATE;
+    const struct amqp_value outcome = is_transactional ? outcome_in(&state) : state;
+    if (!is_settled &&
+        (outcome.type == AMQP_NULL || outcome.descriptor == AMQP_RECEIVED))
         return; /* The client has no outcome yet. */
     /* Delivery ids wrap around, so the id in `first` refers to the most recent delivery
      * that had this id. */
@@ -159,6 +267,10 @@ amqp_on_disposition(struct amqp *a, struct amqp_session *session, struct amqp_fi
         return;
     uint64_t from = session->next_delivery - age;
     const uint64_t range[2] = {from, from + (last - first)};
+    if (a->settling_end == 0 && is_transactional)
+        on_transactional(a, session, range, &state, is_settled);
+    if (a->settling_end == 0 && is_settled)
+        (void)settle_enlisted(session, range);
     settle_range(a, session, range, &state, is_settled);
 }
 

@@ -5,7 +5,7 @@
  * queue stores. */
 #include "protocol/amqp/internal.h"
 
-#include "protocol/amqp/message.h"
+#include "protocol/amqp/transaction.h"
 
 #include <string.h>
 
@@ -19,14 +19,32 @@ amqp_grant_credit(struct amqp *a, struct amqp_link *link)
     amqp_send_flow(a, link->session, link);
 }
 
+/* Returns true if the error means that a relay link could not route a message. */
+static bool
+is_routing_error(struct amqp_error error)
+{
+    return strcmp(error.condition, "amqp:not-found") == 0 ||
+           strcmp(error.condition, "amqp:unauthorized-access") == 0;
+}
+
+/* Rejects a delivery, and makes its transaction fail. If the client cannot receive the outcome, then
+ * an unknown transaction or a routing error detaches the link instead. */
 static void
 reject(struct amqp *a,
        struct amqp_link *link,
        const struct amqp_transfer *transfer,
        struct amqp_error error)
 {
-    if (!transfer->is_settled)
-        amqp_send_rejected(a, link, transfer->id, error);
+    struct amqp_transaction *t = amqp_transaction_find(a, transfer->transaction);
+    amqp_transaction_fail(a, t, error);
+    if (!transfer->is_settled && !link->forbids_rejected)
+        amqp_send_rejected(a, link, transfer->id,
+                           t != NULL ? transfer->transaction : AMQP_NO_TRANSACTION,
+                           error);
+    else if (!transfer->is_settled ||
+             (t == NULL && (transfer->transaction != AMQP_NO_TRANSACTION ||
+                            (link->is_relay && is_routing_error(error)))))
+        amqp_link_fail(a, link, error);
 }
 
 /* Rejects the current delivery and fails the link. */
@@ -37,54 +55,124 @@ reject_and_detach(struct amqp *a, struct amqp_link *link, struct amqp_error erro
     amqp_link_fail(a, link, error);
 }
 
+/* Converts the current transfer's message for a queue or topic with these link options. On success,
+ * the caller owns ret_publish->body. Otherwise rejects the delivery and returns false. */
+static bool
+convert(struct amqp *a,
+        struct amqp_link *link,
+        struct slice message,
+        const struct amqp_sections *sections,
+        bool is_topic,
+        uint16_t options,
+        struct publish_fields *ret_publish)
+{
+    *ret_publish = (struct publish_fields){.body = NULL};
+    if (sections->body.descriptor == AMQP_SEQUENCE &&
+        !(options & LINK_STANDARD_MESSAGES)) {
+        struct amqp_error error =
+            AMQP_ERROR_OF("not-implemented", "The body must be Data or an AmqpValue. "
+                                             "AmqpSequence is not supported.");
+        reject(a, link, &link->transfer, error);
+        if (!link->is_relay)
+            amqp_link_fail(a, link, error);
+        return false;
+    }
+    struct amqp_error error = amqp_message_publish(
+        &a->context->options, message, sections, is_topic, options, ret_publish);
+    if (error.condition != NULL)
+        reject(a, link, &link->transfer, error);
+    return error.condition == NULL;
+}
+
+/* Determines the queue or topic of a message on a relay link or in a transaction. */
+static struct amqp_error
+resolve_target(const struct amqp *a,
+               const struct amqp_link *link,
+               const struct amqp_sections *sections,
+               struct transaction_target *ret_target)
+{
+    if (link->is_relay)
+        return amqp_relay_resolve(a, link, sections, ret_target);
+    *ret_target = (struct transaction_target){.name_size = link->address.name_size,
+                                              .options = link->options,
+                                              .verdict = link->verdict};
+    memcpy(ret_target->name, link->address.name, link->address.name_size);
+    return AMQP_NO_ERROR;
+}
+
+/* Publishes a message with a request that names its queue or topic, or adds the message to its
+ * transaction. A send in a transaction is accepted at once, and that outcome is provisional. */
+static void
+publish_by_name(struct amqp *a,
+                struct amqp_link *link,
+                struct slice message,
+                const struct amqp_sections *sections)
+{
+    const struct amqp_transfer *transfer = &link->transfer;
+    struct amqp_transaction *t = amqp_transaction_find(a, transfer->transaction);
+    struct transaction_target target = {0};
+    struct publish_fields fields;
+    struct amqp_error error = t == NULL && transfer->transaction != AMQP_NO_TRANSACTION
+                                  ? AMQP_UNKNOWN_TRANSACTION_ERROR
+                                  : resolve_target(a, link, sections, &target);
+    if (error.condition == NULL && t != NULL && !(target.options & LINK_TRANSACTIONS))
+        error = AMQP_NO_TRANSACTIONS_ERROR;
+    if (error.condition != NULL) {
+        reject(a, link, transfer, error);
+        return;
+    }
+    if (!convert(a, link, message, sections,
+                 name_is_topic(slice_of(target.name, target.name_size)), target.options,
+                 &fields))
+        return;
+    fields.counted_bytes = (uint32_t)message.size;
+    if (t == NULL)
+        amqp_relay_publish(a, link, &target, &fields);
+    else if ((error = amqp_transaction_send(a, t, &target, &fields)).condition != NULL)
+        reject(a, link, transfer, error);
+    else if (!transfer->is_settled)
+        amqp_settle_in(a, link, transfer->id, transfer->transaction, AMQP_ACCEPTED);
+}
+
 static void
 publish(struct amqp *a, struct amqp_link *link, struct slice message)
 {
     const struct amqp_transfer *transfer = &link->transfer;
     struct amqp_sections sections;
-    struct publish_fields fields = {.body = NULL};
+    struct publish_fields fields;
     /* The client resumes a delivery from an earlier link without resending the message.
      * The server keeps no state from earlier links, so it reports the outcome
      * "released". */
-    if (transfer->is_resumed && message.size == 0) {
+    if (transfer->is_resumed && message.size == 0 &&
+        transfer->transaction == AMQP_NO_TRANSACTION) {
         if (!transfer->is_settled)
             amqp_settle(a, link, transfer->id, AMQP_RELEASED);
-        return;
-    }
-    if (!amqp_sections_read(message, &sections)) {
+    } else if (!amqp_sections_read(message, &sections) ||
+               (transfer->is_resumed && message.size == 0)) {
         reject(a, link, transfer,
                AMQP_ERROR_OF("decode-error",
                              "The transfer payload is not a valid AMQP message."));
-        return;
+    } else if (link->is_coordinator) {
+        amqp_on_control(a, link, &sections);
+    } else if (link->is_relay || transfer->transaction != AMQP_NO_TRANSACTION) {
+        publish_by_name(a, link, message, &sections);
+    } else if (convert(a, link, message, &sections, link->is_topic, link->options,
+                       &fields)) {
+        struct request *r = amqp_link_request(
+            a, link, RPC_PUBLISH, slice_of(transfer, sizeof *transfer), message.size);
+        if (r != NULL)
+            r->publish = fields;
+        else
+            blob_put(fields.body);
     }
-    if (sections.body.descriptor == AMQP_SEQUENCE &&
-        !(link->options & LINK_STANDARD_MESSAGES)) {
-        reject_and_detach(a, link,
-                          AMQP_ERROR_OF("not-implemented",
-                                        "The body must be Data or an AmqpValue. "
-                                        "AmqpSequence is not supported."));
-        return;
-    }
-    struct amqp_error error =
-        amqp_message_publish(&a->context->options, message, &sections, link->is_topic,
-                             link->options, &fields);
-    if (error.condition != NULL) {
-        reject(a, link, transfer, error);
-        return;
-    }
-    struct request *r = amqp_link_request(
-        a, link, RPC_PUBLISH, slice_of(transfer, sizeof *transfer), message.size);
-    if (r != NULL)
-        r->publish = fields;
-    else
-        blob_put(fields.body);
 }
 
 void
 amqp_publish_replied(struct amqp *a, struct amqp_link *link, const struct request *r)
 {
     struct amqp_transfer transfer;
-    memcpy(&transfer, r->context, sizeof transfer);
+    size_t offset = link->is_relay ? offsetof(struct amqp_origin, transfer) : 0;
+    memcpy(&transfer, r->context + offset, sizeof transfer);
     if (r->reply.code != 0)
         reject(a, link, &transfer, amqp_error_of(r->reply.code));
     else if (!transfer.is_settled)
@@ -128,53 +216,99 @@ receive_payload(struct amqp *a,
     amqp_link_forget_parts(a, link);
 }
 
+/* Counts a send in the transaction with this id as begun or as finished. */
+static void
+count_send(struct amqp *a, uint32_t id, bool is_finished)
+{
+    struct amqp_transaction *t = amqp_transaction_find(a, id);
+    if (t != NULL)
+        t->incomplete_sends =
+            is_finished ? t->incomplete_sends - 1 : t->incomplete_sends + 1;
+}
+
+/* Returns an error if a frame with these fields cannot be part of the link's current delivery. */
+static struct amqp_error
+check_frame(const struct amqp_link *link, uint32_t id, uint32_t transaction)
+{
+    if (id != link->transfer.id)
+        return AMQP_ERROR_OF(
+            "invalid-field",
+            "A delivery began before the previous delivery was complete.");
+    if (transaction != AMQP_NO_TRANSACTION && transaction != link->transfer.transaction)
+        return AMQP_ERROR_OF(
+            "invalid-field",
+            "The frames of a delivery have different transaction ids.");
+    return AMQP_NO_ERROR;
+}
+
+/* Begins a delivery. Fails the link if it has no credit. */
+static void
+begin_delivery(struct amqp *a, struct amqp_link *link, uint32_t id, bool is_resumed)
+{
+    if (link->credit == 0) {
+        amqp_link_fail(a, link,
+                       AMQP_ERROR_OF("link:transfer-limit-exceeded",
+                                     "A transfer was sent without link credit."));
+        return;
+    }
+    link->credit--;
+    link->delivery_count++;
+    link->transfer = (struct amqp_transfer){.id = id, .is_resumed = is_resumed};
+}
+
 void
 amqp_on_transfer(struct amqp *a,
                  struct amqp_link *link,
                  struct amqp_fields *f,
                  struct slice payload)
 {
-    uint32_t id =
-        link->is_in_transfer ? amqp_next_uint(f, link->transfer.id) : amqp_need_uint(f);
+    struct amqp_transfer *transfer = &link->transfer;
+    bool may_continue = link->is_in_transfer || amqp_link_has_failed(link);
+    uint32_t id = may_continue ? amqp_next_uint(f, transfer->id) : amqp_need_uint(f);
     amqp_skip(f, 1); /* delivery-tag */
     uint32_t format = amqp_next_uint(f, 0);
     bool is_settled = amqp_next_bool(f);
     bool has_more = amqp_next_bool(f);
     amqp_skip(f, 1); /* rcv-settle-mode */
-    bool is_transactional = amqp_next(f).descriptor == AMQP_TRANSACTIONAL_STATE;
+    struct amqp_value state = amqp_next(f);
+    uint32_t transaction =
+        link->is_coordinator ? AMQP_NO_TRANSACTION : amqp_transaction_id_of(&state);
     bool is_resumed = amqp_next_bool(f);
     bool is_aborted = amqp_next_bool(f);
     if (!amqp_check_fields(a, f))
         return;
-    if (!link->is_in_transfer) {
-        if (link->credit == 0) {
-            amqp_link_fail(a, link,
-                           AMQP_ERROR_OF("link:transfer-limit-exceeded",
-                                         "A transfer was sent without link credit."));
-            return;
-        }
-        link->credit--;
-        link->delivery_count++;
-        link->transfer = (struct amqp_transfer){.id = id, .is_resumed = is_resumed};
+    if (!may_continue)
+        begin_delivery(a, link, id, is_resumed);
+    if (amqp_link_has_failed(link)) {
+        /* Ignore the transfer, which may have been in transit when the link failed. */
+        amqp_transaction_fail(a, amqp_transaction_find(a, transaction), link->error);
+        return;
     }
-    link->transfer.is_settled = link->transfer.is_settled || is_settled;
-    if (id != link->transfer.id)
-        reject_and_detach(
-            a, link,
-            AMQP_ERROR_OF(
-                "invalid-field",
-                "A delivery began before the previous delivery was complete."));
-    else if (is_aborted)
+    transfer->is_settled = transfer->is_settled || is_settled;
+    if (transaction != AMQP_NO_TRANSACTION &&
+        transfer->transaction == AMQP_NO_TRANSACTION) {
+        transfer->transaction = transaction;
+        count_send(a, transaction, false);
+    }
+    struct amqp_error error = check_frame(link, id, transaction);
+    if (error.condition != NULL) {
+        amqp_transaction_fail(a, amqp_transaction_find(a, transaction), error);
+        reject_and_detach(a, link, error);
+    } else if (is_aborted) {
         amqp_link_forget_parts(a, link);
-    else if (format != 0 || is_transactional)
+    } else if (format != 0) {
         reject_and_detach(
             a, link,
-            AMQP_ERROR_OF(
-                "not-implemented",
-                "Transactions and message formats other than 0 are not supported."));
-    else
+            AMQP_ERROR_OF("not-implemented",
+                          "Message formats other than 0 are not supported."));
+    } else if (transaction != AMQP_NO_TRANSACTION &&
+               !(link->options & LINK_TRANSACTIONS)) {
+        reject_and_detach(a, link, AMQP_NO_TRANSACTIONS_ERROR);
+    } else {
         receive_payload(a, link, payload, has_more);
-    /* Rejected and aborted deliveries get no broker reply that would renew the
-     * credit. */
+    }
+    if (transfer->transaction != AMQP_NO_TRANSACTION && !link->is_in_transfer)
+        count_send(a, transfer->transaction, true);
+    /* Only published messages get a broker reply that would renew the credit. */
     amqp_grant_credit(a, link);
 }

@@ -7,6 +7,7 @@
 #include "protocol/amqp/internal.h"
 
 #include "base/mem.h"
+#include "protocol/amqp/transaction.h"
 
 /* The maximum number of connection properties that are examined. */
 #define PROPERTIES_READ 64
@@ -83,6 +84,15 @@ on_open(struct amqp *a, struct amqp_fields *f)
     amqp_accept_open(a, container_id, &properties);
 }
 
+void
+amqp_session_init(struct amqp_session *session)
+{
+    amqp_index_init(&session->links);
+    amqp_index_init(&session->unsettled);
+    amqp_index_init(&session->enlisted);
+    list_init(&session->ready);
+}
+
 static void
 on_begin(struct amqp *a, uint16_t channel, struct amqp_fields *f)
 {
@@ -99,9 +109,7 @@ on_begin(struct amqp *a, uint16_t channel, struct amqp_fields *f)
     session->in_connection.number = channel;
     session->next_incoming = next_incoming;
     session->remote_window = window;
-    amqp_index_init(&session->links);
-    amqp_index_init(&session->unsettled);
-    list_init(&session->ready);
+    amqp_session_init(session);
     tree_insert(&a->sessions, &session->in_connection.node);
     a->accounted_bytes += sizeof *session;
     struct amqp_frame frame = amqp_frame_begin(a, session, AMQP_BEGIN);
@@ -118,7 +126,7 @@ free_links(struct amqp *a, struct amqp_session *session)
 {
     struct tree_node *node;
     while ((node = tree_first(&session->links)) != NULL)
-        amqp_link_free(a, CONTAINER_OF(node, struct amqp_link, in_session.node));
+        amqp_link_close(a, CONTAINER_OF(node, struct amqp_link, in_session.node));
 }
 
 void
@@ -138,6 +146,19 @@ amqp_must_await_replies(struct amqp *a)
     return a->is_detach_waiting = a->stream->is_busy = a->stream->pending_requests > 0;
 }
 
+/* Rolls back transactions like amqp_roll_back(), before their coordinator ends. Returns false if the
+ * current frame must wait for the broker's replies and be parsed again. */
+static bool
+roll_back_first(struct amqp *a,
+                const struct amqp_session *session,
+                const struct amqp_link *link)
+{
+    if (amqp_must_await_replies(a))
+        return false; /* A transaction may still be committing. */
+    amqp_roll_back(a, session, link);
+    return !amqp_must_await_replies(a);
+}
+
 /* Notes that the client itself ends the link, so that the broker does not treat the link as a
  * lost consumer. has_error is true if the client's frame reports an error. A link with standard
  * outcomes is then treated as lost, because one of its messages may have caused the error. */
@@ -153,6 +174,8 @@ static void
 on_close(struct amqp *a, struct amqp_fields *f)
 {
     bool has_error = amqp_next(f).type != AMQP_NULL;
+    if (!roll_back_first(a, NULL, NULL))
+        return;
     for (struct tree_node *n = tree_first(&a->links); n != NULL; n = tree_next(n))
         mark_orderly(CONTAINER_OF(n, struct amqp_link, in_connection.node), has_error);
     amqp_close(a, ENDING_CLOSE_HANDSHAKE, AMQP_NO_ERROR);
@@ -162,6 +185,8 @@ static void
 on_end(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
 {
     bool has_error = amqp_next(f).type != AMQP_NULL;
+    if (!roll_back_first(a, session, NULL))
+        return;
     if (!session->is_discarding)
         amqp_send_end(a, session, AMQP_NO_ERROR);
     for (struct tree_node *n = tree_first(&session->links); n != NULL; n = tree_next(n))
@@ -183,7 +208,7 @@ need_link(struct amqp *a,
         return NULL;
     if (entry != NULL)
         return CONTAINER_OF(entry, struct amqp_link, in_session);
-    if (amqp_must_await_replies(a))
+    if (!roll_back_first(a, session, NULL))
         return NULL;
     amqp_send_end(
         a, session,
@@ -204,6 +229,19 @@ left_of(uint32_t granted, uint32_t seen, uint32_t count)
     return granted > used ? granted - used : 0;
 }
 
+/* Returns true if the properties of a flow request transactional acquisition (section 4.4.3). */
+static bool
+has_transaction_id(struct amqp_value properties)
+{
+    struct amqp_fields f = amqp_fields_of(&properties);
+    while (f.left > 0) {
+        struct amqp_value key = amqp_next(&f);
+        if (amqp_next(&f).type != AMQP_NULL && amqp_is_text(&key, "txn-id"))
+            return true;
+    }
+    return false;
+}
+
 static void
 on_link_flow(struct amqp *a, struct amqp_link *link, struct amqp_fields *f)
 {
@@ -214,6 +252,15 @@ on_link_flow(struct amqp *a, struct amqp_link *link, struct amqp_fields *f)
     bool wants_echo = amqp_next_bool(f);
     if (!amqp_check_fields(a, f))
         return;
+    if (!link->is_producer && link->attach == NULL &&
+        (link->options & LINK_TRANSACTIONS) && has_transaction_id(amqp_next(f))) {
+        amqp_link_fail(
+            a, link,
+            AMQP_ERROR_OF("not-implemented",
+                          "Transactional acquisition is not supported. Put the txn-id "
+                          "into the disposition and not into the flow."));
+        return;
+    }
     if (link->is_producer && count - link->delivery_count <= link->credit) {
         /* The producer has advanced its delivery count without sending, which gives up
          * that much credit. */
@@ -259,14 +306,18 @@ on_transfer(struct amqp *a,
 {
     struct amqp_link *link = need_link(a, session, amqp_need_uint(f), f);
     session->next_incoming += link != NULL;
-    if (link == NULL || amqp_link_has_failed(link))
-        return; /* The transfer was already in transit when the link failed. */
-    if (link->is_producer)
+    if (link == NULL)
+        return;
+    bool had_failed = amqp_link_has_failed(link);
+    if (link->is_producer) {
         amqp_on_transfer(a, link, f, payload);
-    else
+        if (!had_failed && amqp_link_has_failed(link))
+            amqp_roll_back(a, NULL, link);
+    } else if (!had_failed) {
         close_malformed(a,
                         AMQP_ERROR_OF("not-allowed",
                                       "A transfer is not allowed on a receiver link."));
+    }
 }
 
 static void
@@ -275,12 +326,13 @@ on_detach(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
     uint32_t handle = amqp_need_uint(f);
     bool is_closed = amqp_next_bool(f);
     struct amqp_link *link = need_link(a, session, handle, f);
-    if (link == NULL || (is_closed && amqp_node_close(a, link)))
+    if (link == NULL || !roll_back_first(a, NULL, link) ||
+        (is_closed && amqp_node_close(a, link)))
         return;
     if (!link->is_detached)
         amqp_send_detach(a, link, is_closed);
     mark_orderly(link, amqp_next(f).type != AMQP_NULL);
-    amqp_link_free(a, link);
+    amqp_link_close(a, link);
 }
 
 static void

@@ -92,6 +92,11 @@ amqp_put_terminus(struct bytes *out, const struct amqp_terminus *t)
 {
     bool is_source = t->descriptor == AMQP_SOURCE;
     size_t list = amqp_begin_list(out, t->descriptor);
+    if (t->descriptor == AMQP_COORDINATOR) {
+        amqp_put_capabilities(out, t->capabilities);
+        amqp_end(out, list, 1);
+        return;
+    }
     if (t->address.size > 0)
         amqp_put_string(out, t->address);
     else

@@ -15,6 +15,9 @@
     X(GLOBAL, "global")                                                                \
     X(SHARED_SUBS, "SHARED-SUBS")                                                      \
     X(SOLE_CONNECTION, "sole-connection-for-container")                                \
+    X(LOCAL_TRANSACTIONS, "amqp:local-transactions")                                   \
+    X(MULTI_TXNS_PER_SSN, "amqp:multi-txns-per-ssn")                                   \
+    X(MULTI_SSNS_PER_TXN, "amqp:multi-ssns-per-txn")                                   \
     X(ANONYMOUS_RELAY, "ANONYMOUS-RELAY")                                              \
     X(DELAYED_DELIVERY, "DELAYED_DELIVERY")
 
@@ -52,7 +55,7 @@ struct amqp_terminus {
 /* Parses the source or target field of an attach performative. */
 struct amqp_terminus amqp_terminus_read(const struct amqp_value *value, bool is_source);
 
-/* Appends a source or a target, according to terminus->descriptor. Each struct amqp_value
+/* Appends a source, target or coordinator, according to terminus->descriptor. Each struct amqp_value
  * is copied from its member `encoded`, unless its type is AMQP_NULL. */
 void amqp_put_terminus(struct bytes *out, const struct amqp_terminus *terminus);
 

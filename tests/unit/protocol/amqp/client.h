@@ -50,6 +50,8 @@ Suite *suite_connection(void);
 Suite *suite_consumer(void);
 Suite *suite_content(void);
 Suite *suite_producer(void);
+Suite *suite_relay(void);
+Suite *suite_transactions(void);
 Suite *suite_standard(void);
 Suite *suite_topics(void);
 

@@ -9,6 +9,8 @@ main(void)
     SRunner *runner = srunner_create(suite_content());
     srunner_add_suite(runner, suite_connection());
     srunner_add_suite(runner, suite_producer());
+    srunner_add_suite(runner, suite_relay());
+    srunner_add_suite(runner, suite_transactions());
     srunner_add_suite(runner, suite_consumer());
     srunner_add_suite(runner, suite_standard());
     srunner_add_suite(runner, suite_topics());

@@ -50,6 +50,10 @@ static void
 encode_one(const char **at, struct bytes *out)
 {
     encode_descriptor(at, out);
+    if (**at == ' ') {
+        ++*at;
+        encode_descriptor(at, out);
+    }
     char first = *(*at)++;
     if (first == '(' || first == '{') {
         size_t begin = amqp_begin_map(out);

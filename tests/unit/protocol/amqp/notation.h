@@ -6,7 +6,8 @@
  *   [54ff]          one encoded value as raw hexadecimal bytes
  *   (a b) {k v}     a list, a map
  *   FLOW(..)        a described value, named as in AMQP_DESCRIPTORS
- *   DATA<a>         a described value that is not a list */
+ *   DATA<a>         a described value that is not a list
+ *   VALUE DECLARE() a described value inside another one */
 #ifndef HF_TESTS_UNIT_PROTOCOL_AMQP_NOTATION_H
 #define HF_TESTS_UNIT_PROTOCOL_AMQP_NOTATION_H
 

@@ -71,8 +71,8 @@ rig_set_key(struct rig *r, const char *secret, const char *old, const char *rule
 void
 rig_init(struct rig *r, bool needs_login)
 {
-    const struct amqp_options options = {needs_login, true,    RIG_IDLE_MS,
-                                         wall_ms_cb,  keys_cb, r};
+    const struct amqp_options options = {
+        needs_login, true, RIG_IDLE_MS, RIG_TRANSACTION_MS, wall_ms_cb, keys_cb, r};
     struct queue_spec spec;
     memset(r, 0, sizeof *r);
     list_init(&r->logins);
@@ -111,7 +111,8 @@ pass_to_protocol(struct rig *r)
     struct rpc_msg *rpc;
     bool has_any = false;
     while ((rpc = world_rpc(&r->world, &list)) != NULL) {
-        if (rpc->kind <= RPC_REFUSED && rpc_client(rpc->conn) > 0) {
+        if (rpc->kind <= RPC_REFUSED &&
+            (rpc_client(rpc->conn) > 0 || rpc->kind == RPC_TRANSACTION)) {
             const struct request *request = CONTAINER_OF(rpc, struct request, rpc);
             stream_count_reply(&r->sockets.stream, request->charged_bytes,
                                request->expected_bytes);

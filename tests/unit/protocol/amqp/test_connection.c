@@ -112,7 +112,7 @@ static const char *const refusals[][2] = {
     {"no _ _ _ _", "*not-found*"},
     {"no _ _ _ TARGET('queues/a b')", "*invalid-field*"},
     {"no _ _ _ TARGET([a10d7175657565732f64656d6f0078])", "*invalid-field*"},
-    {"no _ _ _ COORDINATOR()", "*not-implemented*"},
+    {"yes _ _ COORDINATOR()", "*invalid-field*"},
     {"no _ 1 _ TARGET('queues/demo')", "*not-implemented*"},
     {"yes _ _ SOURCE('queues/demo' _ _ _ yes)", "*not-implemented*"},
     {"yes _ _ SOURCE('queues/demo' _ _ _ _ _ #copy#)", "*invalid-field*"},

@@ -1,0 +1,82 @@
+/* Routes the messages of an anonymous relay link, which is a producer whose target has no address
+ * (OASIS, "Using the AMQP Anonymous Terminus for Message Routing").
+ *
+ * The link does not log in at the broker. Each message is a request that names its queue or topic,
+ * and its permission is checked here and again by the leader. A change of the access key therefore
+ * applies to the next message, and does not detach the link. */
+#include "protocol/amqp/transaction.h"
+
+#include <string.h>
+
+#define TO_FIELD 2 /* The field's index in the properties section. */
+
+/* Values of the annotation x-opt-jms-dest in the AMQP JMS mapping. */
+#define JMS_TOPIC           1
+#define JMS_TEMPORARY_TOPIC 3
+
+/* Returns true if a plain name in the message's `to` field means a topic. Without an annotation, the
+ * capabilities of the link's target decide. */
+static bool
+wants_topic(const struct amqp_link *link, const struct amqp_value *annotations)
+{
+    struct amqp_fields f = amqp_fields_of(annotations);
+    while (f.left > 0) {
+        struct amqp_value key = amqp_next(&f);
+        struct amqp_value value = amqp_next(&f);
+        if (amqp_is_text(&key, "x-opt-jms-dest") &&
+            (value.type == AMQP_SIGNED || value.type == AMQP_UNSIGNED))
+            return value.number == JMS_TOPIC || value.number == JMS_TEMPORARY_TOPIC;
+    }
+    return link->is_topic;
+}
+
+struct amqp_error
+amqp_relay_resolve(const struct amqp *a,
+                   const struct amqp_link *link,
+                   const struct amqp_sections *sections,
+                   struct transaction_target *ret_target)
+{
+    struct amqp_fields f = amqp_fields_of(&sections->properties);
+    amqp_skip(&f, TO_FIELD);
+    struct amqp_value to = amqp_next(&f);
+    if (to.type != AMQP_STRING && to.type != AMQP_SYMBOL)
+        return AMQP_ERROR_OF("not-found",
+                             "The link's target has no address, so each message must "
+                             "have an address in its property 'to'.");
+    struct amqp_address address;
+    struct amqp_error error = amqp_address_parse(
+        to.data, wants_topic(link, &sections->annotations), &address);
+    if (error.condition != NULL)
+        return error;
+    *ret_target = (struct transaction_target){
+        .name_size = address.name_size,
+        .may_create = a->context->options.may_create,
+        .options = address.options,
+    };
+    memcpy(ret_target->name, address.name, address.name_size);
+    if (!amqp_is_permitted(a, amqp_address_name(&address), ACCESS_PUBLISH,
+                           &ret_target->verdict))
+        return AMQP_ERROR_OF("unauthorized-access",
+                             "The access key may not publish to the address in the "
+                             "message's property 'to'.");
+    return AMQP_NO_ERROR;
+}
+
+void
+amqp_relay_publish(struct amqp *a,
+                   struct amqp_link *link,
+                   const struct transaction_target *target,
+                   const struct publish_fields *publish)
+{
+    struct transaction *parts = transaction_new();
+    if (parts == NULL)
+        blob_put(publish->body);
+    /* One message cannot exceed a transaction's limits, so any error is a lack of memory. */
+    if (parts == NULL || transaction_add_send(parts, target, publish) != 0) {
+        transaction_free(parts);
+        a->stream->ending = ENDING_NO_MEMORY;
+        return;
+    }
+    parts->is_plain_publish = true;
+    amqp_transaction_submit(a, link, parts);
+}

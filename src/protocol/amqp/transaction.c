@@ -1,0 +1,313 @@
+/* Keeps a connection's transactions: their parts, their deliveries, their memory and their
+ * timeouts (sections 4.4.1, 4.4.2 and 4.4.4).
+ *
+ * The timeout starts with the first send or outcome and not with the declare, because a JMS
+ * session always has a declared transaction, even while it is idle. */
+#include "protocol/amqp/transaction.h"
+
+#include "base/mem.h"
+
+#define ID_MAX_DIGITS 10
+
+uint32_t
+amqp_transaction_id_read(const struct amqp_value *txn_id)
+{
+    uint64_t id = 0;
+    if (txn_id->type != AMQP_BINARY || txn_id->data.size > ID_MAX_DIGITS)
+        return AMQP_INVALID_TRANSACTION;
+    for (size_t i = 0; i < txn_id->data.size; i++) {
+        unsigned digit = txn_id->data.data[i] - (unsigned)'0';
+        if (digit > 9 || (digit == 0 && i == 0))
+            return AMQP_INVALID_TRANSACTION;
+        id = 10 * id + digit;
+    }
+    return id == AMQP_NO_TRANSACTION || id > UINT32_MAX ? AMQP_INVALID_TRANSACTION
+                                                        : (uint32_t)id;
+}
+
+uint32_t
+amqp_transaction_id_of(const struct amqp_value *state)
+{
+    if (state->descriptor != AMQP_TRANSACTIONAL_STATE)
+        return AMQP_NO_TRANSACTION;
+    struct amqp_fields f = amqp_fields_of(state);
+    struct amqp_value txn_id = amqp_next(&f);
+    return amqp_transaction_id_read(&txn_id);
+}
+
+struct amqp_transaction *
+amqp_transaction_new(struct amqp *a, struct amqp_link *coordinator)
+{
+    if (a->transactions.count == AMQP_MAX_TRANSACTIONS)
+        return NULL;
+    struct amqp_transaction *t = mem_try_calloc(1, sizeof *t);
+    if (t == NULL)
+        return NULL;
+    do /* At most AMQP_MAX_TRANSACTIONS ids are in use. */
+        a->last_transaction = a->last_transaction % (AMQP_INVALID_TRANSACTION - 1) + 1;
+    while (amqp_index_find(&a->transactions, a->last_transaction) != NULL);
+    t->in_connection.number = a->last_transaction;
+    t->coordinator = coordinator;
+    list_init(&t->deliveries);
+    tree_insert(&a->transactions, &t->in_connection.node);
+    a->accounted_bytes += sizeof *t;
+    return t;
+}
+
+struct amqp_transaction *
+amqp_transaction_find(const struct amqp *a, uint32_t id)
+{
+    struct amqp_entry *entry = amqp_index_find(&a->transactions, id);
+    if (entry == NULL)
+        return NULL;
+    struct amqp_transaction *t =
+        CONTAINER_OF(entry, struct amqp_transaction, in_connection);
+    return t->is_committing ? NULL : t;
+}
+
+/* --- Collecting the parts --- */
+
+/* Removes the transaction's parts from it and from the connection's memory. The caller owns the
+ * result, which may be NULL. */
+static struct transaction *
+take_parts(struct amqp *a, struct amqp_transaction *t)
+{
+    struct transaction *parts = t->parts;
+    if (parts != NULL)
+        a->transaction_bytes -= parts->size_bytes;
+    t->parts = NULL;
+    return parts;
+}
+
+void
+amqp_transaction_fail(struct amqp *a,
+                      struct amqp_transaction *t,
+                      struct amqp_error error)
+{
+    if (t == NULL || t->error.condition != NULL)
+        return;
+    t->error = error;
+    transaction_free(take_parts(a, t));
+}
+
+/* Starts the timeout unless it is running, and allocates t->parts if necessary. Returns false if the
+ * transaction has failed. */
+static bool
+prepare_to_add(struct amqp *a, struct amqp_transaction *t)
+{
+    if (!list_is_linked(&t->in_expiring)) {
+        /* All transactions have the same timeout, so the list stays sorted by deadline. */
+        t->deadline_ms = a->stream->tick->now_ms + a->context->options.transaction_ms;
+        list_push_back(&a->expiring, &t->in_expiring);
+    }
+    if (t->error.condition == NULL && t->parts == NULL &&
+        (t->parts = transaction_new()) == NULL)
+        t->error = amqp_error_of(FAILURE_NO_MEMORY);
+    return t->error.condition == NULL;
+}
+
+/* Accounts for a part that was just added. `code` is the result of adding it, and old_bytes is the
+ * size that t->parts had before. Makes the transaction fail if it is now too large. */
+static void
+account_part(struct amqp *a,
+             struct amqp_transaction *t,
+             size_t old_bytes,
+             unsigned code)
+{
+    a->transaction_bytes += t->parts->size_bytes - old_bytes;
+    if (code != 0)
+        amqp_transaction_fail(a, t, amqp_error_of(code));
+    else if (a->transaction_bytes > AMQP_MAX_TRANSACTION_BYTES)
+        amqp_transaction_fail(
+            a, t,
+            AMQP_ERROR_OF("resource-limit-exceeded",
+                          "The open transactions of this connection together exceed 32 "
+                          "MiB. Commit more often, or use more connections."));
+}
+
+struct amqp_error
+amqp_transaction_send(struct amqp *a,
+                      struct amqp_transaction *t,
+                      const struct transaction_target *target,
+                      const struct publish_fields *publish)
+{
+    if (prepare_to_add(a, t)) {
+        size_t old_bytes = t->parts->size_bytes;
+        account_part(a, t, old_bytes, transaction_add_send(t->parts, target, publish));
+    } else {
+        blob_put(publish->body);
+    }
+    return t->error;
+}
+
+void
+amqp_transaction_settle(struct amqp *a,
+                        struct amqp_transaction *t,
+                        struct amqp_unsettled *u,
+                        const struct settle_fields *settle)
+{
+    struct amqp_session *session = u->link->session;
+    tree_remove(&session->unsettled, &u->in_session.node);
+    tree_insert(&session->enlisted, &u->in_session.node);
+    list_push_back(&t->deliveries, &u->in_transaction);
+    if (prepare_to_add(a, t)) {
+        size_t old_bytes = t->parts->size_bytes;
+        uint32_t client = (uint32_t)u->link->in_connection.number;
+        account_part(a, t, old_bytes,
+                     transaction_add_settlement(t->parts, client, settle));
+    } else {
+        blob_put(settle->reason);
+    }
+}
+
+/* --- Commit and rollback --- */
+
+static void
+stop_timeout(struct amqp_transaction *t)
+{
+    if (list_is_linked(&t->in_expiring))
+        list_remove(&t->in_expiring);
+}
+
+void
+amqp_transaction_submit(struct amqp *a,
+                        struct amqp_link *link,
+                        struct transaction *parts)
+{
+    struct amqp_origin origin = {(uint32_t)link->in_connection.number, link->transfer};
+    bool has_key = a->identity.id_size > 0;
+    parts->credential =
+        has_key ? a->identity.credential : (struct credential){.key = KEY_ANONYMOUS};
+    actor_set(&parts->actor, has_key ? ACTOR_KEY : ACTOR_ANONYMOUS, VIA_AMQP,
+              slice_of(a->identity.id, a->identity.id_size));
+    struct request *r = transaction_request_new(parts, a->stream->number,
+                                                slice_of(&origin, sizeof origin));
+    if (r == NULL) {
+        a->stream->ending = ENDING_NO_MEMORY;
+        return;
+    }
+    stream_send_transaction(a->stream, r, AMQP_REPLY_BYTES);
+    link->pending_requests++;
+}
+
+void
+amqp_transaction_commit(struct amqp *a,
+                        struct amqp_transaction *t,
+                        struct amqp_link *link)
+{
+    stop_timeout(t);
+    t->is_committing = true;
+    link->transfer.transaction = (uint32_t)t->in_connection.number;
+    amqp_transaction_submit(a, link, take_parts(a, t));
+}
+
+/* Removes all deliveries from a transaction that will not be committed.
+ *
+ * Section 4.4.4.2 gives a delivery that the client has settled the default outcome of its source.
+ * A rollback must not remove a message, so the default outcomes accepted and rejected are replaced
+ * by a failed delivery. */
+static void
+return_deliveries(struct amqp *a, struct amqp_transaction *t)
+{
+    LIST_FOREACH_SAFE (node, &t->deliveries) {
+        struct amqp_unsettled *u =
+            CONTAINER_OF(node, struct amqp_unsettled, in_transaction);
+        if (u->is_settled) {
+            amqp_unsettled_requeue(a, u,
+                                   u->link->default_outcome == OUTCOME_UNSEEN
+                                       ? OUTCOME_UNSEEN
+                                       : OUTCOME_FAILED);
+            continue;
+        }
+        list_remove(node);
+        tree_remove(&u->link->session->enlisted, &u->in_session.node);
+        tree_insert(&u->link->session->unsettled, &u->in_session.node);
+    }
+}
+
+static void
+confirm_deliveries(struct amqp *a, struct amqp_transaction *t)
+{
+    LIST_FOREACH_SAFE (node, &t->deliveries) {
+        struct amqp_unsettled *u =
+            CONTAINER_OF(node, struct amqp_unsettled, in_transaction);
+        struct amqp_link *link = u->link;
+        if (!u->is_settled)
+            amqp_settle(a, link, (uint32_t)u->in_session.number, u->outcome);
+        amqp_account_sending(a, link, &u->message);
+        amqp_unsettled_free(u);
+        amqp_link_free_if_unused(a, link);
+    }
+}
+
+void
+amqp_transaction_end(struct amqp *a, struct amqp_transaction *t, bool is_committed)
+{
+    if (is_committed)
+        confirm_deliveries(a, t);
+    else
+        return_deliveries(a, t);
+    stop_timeout(t);
+    transaction_free(take_parts(a, t));
+    tree_remove(&a->transactions, &t->in_connection.node);
+    a->accounted_bytes -= sizeof *t;
+    mem_free(t);
+}
+
+void
+amqp_roll_back(struct amqp *a,
+               const struct amqp_session *session,
+               const struct amqp_link *link)
+{
+    if (link != NULL ? !link->is_coordinator
+                     : session != NULL && !session->is_transacted)
+        return;
+    for (struct tree_node *n = tree_first(&a->transactions), *next; n != NULL;
+         n = next) {
+        struct amqp_transaction *t =
+            CONTAINER_OF(n, struct amqp_transaction, in_connection.node);
+        next = tree_next(n);
+        bool is_selected = link != NULL
+                               ? t->coordinator == link
+                               : session == NULL || t->coordinator->session == session;
+        if (is_selected && !t->is_committing)
+            amqp_transaction_end(a, t, false);
+    }
+}
+
+void
+amqp_transactions_free(struct amqp *a)
+{
+    struct tree_node *node;
+    while ((node = tree_first(&a->transactions)) != NULL)
+        amqp_transaction_end(
+            a, CONTAINER_OF(node, struct amqp_transaction, in_connection.node), false);
+}
+
+/* --- Timeouts --- */
+
+uint64_t
+amqp_transactions_deadline_ms(const struct amqp *a)
+{
+    const struct list_node *node = list_first(&a->expiring);
+    return node == NULL ? UINT64_MAX
+                        : CONTAINER_OF(node, const struct amqp_transaction, in_expiring)
+                              ->deadline_ms;
+}
+
+void
+amqp_transactions_expire(struct amqp *a)
+{
+    while (amqp_transactions_deadline_ms(a) <= a->stream->tick->now_ms) {
+        struct amqp_transaction *t = CONTAINER_OF(list_first(&a->expiring),
+                                                  struct amqp_transaction, in_expiring);
+        stop_timeout(t);
+        amqp_transaction_fail(
+            a, t,
+            AMQP_ERROR_OF(
+                "transaction:timeout",
+                "The transaction was rolled back, because it was not committed "
+                "within amqp-transaction-secs of its first send or outcome."));
+        return_deliveries(a, t);
+    }
+}
