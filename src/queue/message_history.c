@@ -325,7 +325,9 @@ msg_history_is_valid(struct slice encoded)
         return false;
     for (uint8_t i = 0; i < count; i++) {
         struct msg_history_event e = read_event(&r);
-        if (r.bad || e.at_ms >= RECORD_TIME_LIMIT || e.session >= RECORD_NUMBER_LIMIT ||
+        /* An attempt stores a hash in place of the session number, so any value is valid. */
+        if (r.bad || e.at_ms >= RECORD_TIME_LIMIT ||
+            (e.session >= RECORD_NUMBER_LIMIT && e.kind != MSG_HISTORY_ATTEMPT) ||
             e.kind == 0 || e.kind >= MSG_HISTORY_KIND_COUNT)
             return false;
     }

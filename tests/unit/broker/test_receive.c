@@ -6,6 +6,8 @@
 #include "broker/attempts.h"
 #include "broker/internal.h"
 #include "broker/message_history.h"
+#include "queue/snapshot_write.h"
+#include "queue/state.h"
 
 #include <string.h>
 
@@ -91,6 +93,25 @@ START_TEST(a_new_leader_repeats_a_receive)
     world_fail_over(&w);
     assert_same(attempt(2, 2), second);
     assert_same(attempt(1, 3), first);
+}
+END_TEST
+
+START_TEST(a_snapshot_with_an_attempt_can_be_loaded)
+{
+    struct snapshot_loader *loader = snapshot_loader_new();
+    struct state *loaded;
+    struct blob *chunk;
+    send_many(&w, 1);
+    /* The attempt is a hash, so it can have any bit set. */
+    ck_assert_uint_eq(attempt(UINT32_MAX, 1).count, 1);
+    struct snapshot *snapshot = snapshot_begin(w.state);
+    snapshot_step(snapshot, UINT32_MAX);
+    for (; (chunk = snapshot_next(snapshot)) != NULL; blob_put(chunk))
+        ck_assert_int_eq(snapshot_loader_feed(loader, blob_slice(chunk)), ST_OK);
+    snapshot_end(snapshot);
+    ck_assert_int_eq(snapshot_loader_finish(loader, &loaded), ST_OK);
+    ck_assert_uint_eq(state_digest(loaded), state_digest(w.state));
+    state_free(loaded);
 }
 END_TEST
 
@@ -258,6 +279,7 @@ suite_receive(void)
     tcase_add_loop_test(tc, a_repeated_receive_gets_the_same_leases_and_restarts_them,
                         0, 3);
     tcase_add_test(tc, a_new_leader_repeats_a_receive);
+    tcase_add_test(tc, a_snapshot_with_an_attempt_can_be_loaded);
     tcase_add_loop_test(tc, a_changed_lease_ends_the_attempt, 0, 6);
     tcase_add_test(tc, an_attempt_ends_after_five_minutes);
     tcase_add_test(tc, a_waiting_repetition_gets_the_messages_of_the_first_request);
