@@ -2,6 +2,7 @@
 #include "broker/policy.h"
 
 #include "base/json_walk.h"
+#include "base/text.h"
 #include "rpc/error.h"
 
 #include <string.h>
@@ -26,6 +27,17 @@ take_value(struct json_walk *walk, const struct json_item *item)
     return slice_of(begin, walk->is_bad ? 0 : (size_t)(walk->at - begin));
 }
 
+/* Returns true if the contents of a JSON string equal `text` after unescaping. */
+static bool
+is_escaped_form(struct slice escaped, struct slice text)
+{
+    struct bytes plain = {0};
+    json_unescape_loosely(escaped, &plain);
+    bool is_equal = slice_equal(slice_of(plain.data, plain.size), text);
+    bytes_fini(&plain);
+    return is_equal;
+}
+
 static bool
 has_sid(struct slice statement, struct slice sid)
 {
@@ -36,7 +48,7 @@ has_sid(struct slice statement, struct slice sid)
         return false;
     while (json_walk_next(&walk, &item)) {
         if (is_text(item.key, "Sid") && item.type == JSON_STRING)
-            return slice_equal(item.raw, sid);
+            return is_escaped_form(item.raw, sid);
         (void)take_value(&walk, &item);
     }
     return false;

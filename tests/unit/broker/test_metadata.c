@@ -274,6 +274,51 @@ START_TEST(a_retry_is_recognized_after_the_scope_has_changed)
 }
 END_TEST
 
+START_TEST(a_label_matches_a_sid_with_escapes)
+{
+    const char *statement = "{\"Sid\":\"A\\\"\\u0042\"}";
+    ck_assert_uint_eq(change_demo(METADATA_SET, "Policy", "{}"), 0);
+    ck_assert_uint_eq(change_demo(METADATA_ADD_STATEMENT, "A\"B", statement), 0);
+    ck_assert_uint_eq(change_demo(METADATA_ADD_STATEMENT, "A\"B", statement),
+                      FAILURE_STATEMENT_EXISTS);
+    ck_assert_uint_eq(change_demo(METADATA_REMOVE_STATEMENT, "A\"B", ""), 0);
+    ck_assert_str_eq(shown("demo"), "");
+}
+END_TEST
+
+static void
+setup_little_memory(void)
+{
+    world_init_paging(&w, &(struct broker_options){.seed = 1,
+                                                   .messages_bytes = 1u << 20,
+                                                   .resident_bytes = 32768,
+                                                   .segment_bytes = 16384});
+    world_lead(&w);
+    create_queue(&w, "demo");
+    world_drain(&w);
+}
+
+START_TEST(the_memory_of_all_metadata_is_bounded)
+{
+    static char value[8192];
+    unsigned code = 0;
+    memset(value, 'x', sizeof value - 1);
+    ck_assert_uint_eq(change_demo(METADATA_SET, "Policy", value), 0);
+    for (int i = 0; code == 0; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "q%d", i);
+        code = code_of(
+            with(request(API_QUEUE_CREATE, name), METADATA_SET, "Policy", value));
+    }
+    ck_assert_uint_eq(code, FAILURE_NO_MEMORY);
+    ck_assert_uint_le(w.state->metadata_bytes, (1u << 20) / 8);
+    ck_assert_uint_eq(change_demo(METADATA_SET, "DeliveryPolicy", value),
+                      FAILURE_NO_MEMORY);
+    /* A change that needs no more memory is allowed at the limit. */
+    ck_assert_uint_eq(change_demo(METADATA_SET, "Policy", "{}"), 0);
+}
+END_TEST
+
 Suite *
 suite_metadata(void)
 {
@@ -288,6 +333,12 @@ suite_metadata(void)
     tcase_add_test(tc, a_throughput_limit_for_each_group_requires_the_scope_key);
     tcase_add_test(tc, the_scope_key_deduplicates_within_each_message_key);
     tcase_add_test(tc, a_retry_is_recognized_after_the_scope_has_changed);
+    tcase_add_test(tc, a_label_matches_a_sid_with_escapes);
+    suite_add_tcase(suite, tc);
+
+    tc = tcase_create("little_memory");
+    tcase_add_checked_fixture(tc, setup_little_memory, teardown);
+    tcase_add_test(tc, the_memory_of_all_metadata_is_bounded);
     suite_add_tcase(suite, tc);
     return suite;
 }
