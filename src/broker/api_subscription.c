@@ -7,7 +7,8 @@
  *   change the filter               manage or admin on the topic
  *   change the delivery form        manage or admin on the queue
  *   change the fallback queue       both of the above, and publish on the fallback queue
- *   delete                          manage or admin on the topic or on the queue
+ *   delete                          manage or admin on the topic or on the queue, but manage
+ *                                   on the queue suffices only if SNS created the subscription
  *   describe or list                inspect, manage or admin on the topic, or any permission
  *                                   on the queue
  *
@@ -196,8 +197,12 @@ unsubscribe(struct broker *b,
             const struct subscription *sub,
             struct api_request *request)
 {
+    /* A subscription that an admin command created needs the same permission as `subscription
+     * unbind`. Otherwise a delegate could end the topic's control over a dedicated queue. */
+    uint8_t on_queue =
+        sub->fields.options.outlives_queue ? ACCESS_TO_SET : ACCESS_ADMIN;
     if (!allows_topic(b, request, sub->topic, ACCESS_TO_SET) &&
-        !allows(b, request, sub->fields.queue, ACCESS_TO_SET))
+        !allows(b, request, sub->fields.queue, on_queue))
         return FAILURE_DENIED;
     broker_unbind(b, sub);
     return 0;

@@ -250,6 +250,15 @@ test("subscribing needs permission on both ends, and unsubscribing on one", asyn
   assert.equal((await attributesOf("GetTopicAttributes", { TopicArn: topicArn("guarded") })).SubscriptionsConfirmed, "0");
 });
 
+test("a delegate cannot end a topic's control over a dedicated queue", async () => {
+  await t.pair("delegated");
+  const [delegate, owner] = await Promise.all([keyFor("delegate", "delegated:consume,manage"), keyFor("owner", "delegated:admin")]);
+  const [SubscriptionArn] = texts(await sns("ListSubscriptions", {}, delegate), "SubscriptionArn");
+  await refused("403 AuthorizationError", /permission/, "Unsubscribe", { SubscriptionArn }, delegate);
+  await sns("Unsubscribe", { SubscriptionArn }, owner);
+  assert.equal((await t.json("subscription list --queue delegated")).subscriptions.length, 0);
+});
+
 test("topics and subscriptions count against max-queues", async () => {
   const limited = await keyFor("limited", "limited*:admin", "max-queues=2");
   await createTopic("limited", {}, limited);
