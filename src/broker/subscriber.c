@@ -70,27 +70,22 @@ subscriber_has_consumers(const struct leader_queue *lq, const struct client *exc
     return false;
 }
 
-/* Closes the queue's consumers in favor of a new link with the same name, as section 2.6.1 of the
- * AMQP standard requires. The old link is usually on a connection that the client has abandoned.
- * Returns FAILURE_SUBSCRIBER_ACTIVE if it is on the same connection as the new link, or else 0. */
-static unsigned
+/* Closes the links that other connections have to an unshared subscriber, in favor of a new link
+ * with the same name (section 2.6.1 of the AMQP standard). Such a connection has usually been
+ * abandoned by its client. A link of the new link's own connection remains, because it may be a
+ * detached link whose deliveries belong to an open transaction. */
+static void
 take_over(struct broker *b, struct leader_queue *lq, const struct rpc_msg *from)
 {
-    LIST_FOREACH (node, &lq->clients) {
-        const struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
-        if (c->origin == from->origin &&
-            rpc_connection(c->id) == rpc_connection(from->conn))
-            return FAILURE_SUBSCRIBER_ACTIVE;
-    }
     LIST_FOREACH_SAFE (node, &lq->clients) {
         struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
-        if (!c->is_link)
+        if (!c->is_link || (c->origin == from->origin &&
+                            rpc_connection(c->id) == rpc_connection(from->conn)))
             continue;
         outbox_close(b, c, batch_required_for_read(b));
         client_gone(b, c, c->delivered);
         dispatch_soon(b, lq);
     }
-    return 0;
 }
 
 /* Checks the request without changing anything, so that a bad request cannot destroy an existing
@@ -168,11 +163,11 @@ subscriber_prepare(struct broker *b, struct request *login)
     if (q == NULL || temporary_has_ended(b, leader_queue_of(q)))
         return create(b, login->login, &options);
     if (!node->is_shared)
-        code = take_over(b, leader_queue_of(q), &login->rpc);
+        take_over(b, leader_queue_of(q), &login->rpc);
     const struct queue *topic =
         state_queue_by_name(b->state, slice_of(node->topic, node->topic_size));
-    if (code != 0 || has_options(subscription_find(topic, name), &options))
-        return code;
+    if (has_options(subscription_find(topic, name), &options))
+        return 0;
     return subscriber_has_consumers(leader_queue_of(q), NULL)
                ? FAILURE_SUBSCRIBER_ACTIVE
                : create(b, login->login, &options);

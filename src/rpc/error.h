@@ -302,8 +302,8 @@ enum failure_kind {
       "This queue or topic belongs to an AMQP client. Only its own connection may "    \
       "consume from a temporary queue or topic, and not as a durable subscriber.")     \
     X(FAILURE_SUBSCRIBER_ACTIVE, 692, CONFLICT,                                        \
-      "The subscription has another consumer. Close that consumer before you change, " \
-      "delete or exclusively use the subscription.")
+      "The subscription has another consumer. Close that consumer before you change "  \
+      "or delete the subscription.")
 /* clang-format on */
 
 #define FAILURE_LINE(name, number, kind, text) name = number,
