@@ -80,8 +80,6 @@ test("any key can reply to a temporary queue, but only its own connection can co
   await assert.rejects(temporary(await open({ key: newKey("viewer", "*:inspect") })), /unauthorized-access/);
   assert.deepEqual(await drained(await consume(owner, replies.address)), ["pong"]);
   assert.equal(ctl("queue", "show", replies.address).amqp_purpose, "temporary");
-  const audit = JSON.stringify(ctl("admin", "events", JSON.stringify({ cmd: "audit", count: 1000 })));
-  assert.ok(audit.includes("key.create") && !audit.includes("_amqp"), audit);
 
   assert.match(await replies.close(), /without an error/);
   await assert.rejects(owner.senderTo(replies.address), /not-found/);

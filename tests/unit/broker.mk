@@ -26,6 +26,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_producer.c \
 	tests/unit/broker/test_filter_work.c \
 	tests/unit/broker/test_publish_rate.c \
+	tests/unit/broker/test_nodes.c \
 	tests/unit/broker/test_paging.c \
 	tests/unit/broker/test_rpc.c \
 	tests/unit/broker/test_metadata.c \
