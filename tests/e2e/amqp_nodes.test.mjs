@@ -204,6 +204,22 @@ test("a client id is unique in the cluster for one access key", async () => {
   assert.match(await second.ended(), /resource-locked/);
 });
 
+test("a client gets its client id and subscriber back while its old node is not responding", async (t) => {
+  const app = { ...SOLE, container_id: "stalled" };
+  const old = await open(app);
+  await durable(old, "news8", "d");
+  const { pid } = follower;
+  process.kill(pid, "SIGSTOP");
+  t.after(() => process.kill(pid, "SIGCONT"));
+  const again = await until(() => open(app, leader));
+  const subscriber = await durable(again, "news8", "d");
+  await publish(again, topic("news8"), "moved");
+  assert.deepEqual(await drained(subscriber), ["moved"]);
+  process.kill(pid, "SIGCONT");
+  await old.ended();
+  await until(() => open());
+});
+
 test("the death of the leader ends only the queues and client ids of its own connections", async () => {
   const [lost, survivor] = [await open({ ...SOLE, container_id: "lost" }, leader), await open({ ...SOLE, container_id: "survivor" })];
   const [gone, kept, unlinked] = [await temporary(lost), await temporary(survivor), await temporary(survivor, "temporary-queue", 0x2d)];
