@@ -201,9 +201,19 @@ expire_and_dispatch(struct broker *b, struct leader_queue *lq, enum timer_kind k
         leases_expire(b, lq);
     else if (kind == TIMER_REVOKE)
         authz_enforce_leases(b, lq);
-    else
+    else if (kind == TIMER_ACKS)
         ack_timeouts_expire(b, lq);
     dispatch(b, lq);
+}
+
+/* Handles one of the timers that can delete their queue, which frees lq. */
+static void
+expire_or_delete(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
+{
+    if (kind == TIMER_LIFETIME)
+        temporary_check(b, lq);
+    else if (!expiry_delete_unused(b, lq))
+        expiry_step(b, lq);
 }
 
 static void
@@ -215,10 +225,8 @@ fire(struct broker *b, struct timer *timer)
     case TIMER_LEASES:
     case TIMER_ACKS:
     case TIMER_REVOKE:
-        expire_and_dispatch(b, timer->owner, timer->kind);
-        break;
     case TIMER_SEARCH:
-        dispatch(b, timer->owner);
+        expire_and_dispatch(b, timer->owner, timer->kind);
         break;
     case TIMER_STATS:
         stats_row(b, timer->owner);
@@ -236,11 +244,8 @@ fire(struct broker *b, struct timer *timer)
         purge_step(b, timer->owner);
         break;
     case TIMER_EXPIRY:
-        if (!expiry_delete_unused(b, timer->owner))
-            expiry_step(b, timer->owner);
-        break;
     case TIMER_LIFETIME:
-        temporary_check(b, timer->owner);
+        expire_or_delete(b, timer->owner, timer->kind);
         break;
     case TIMER_CLIENT_ID:
         connection_retry(b, timer->owner);

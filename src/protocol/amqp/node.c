@@ -87,7 +87,7 @@ name_subscriber(const struct amqp *a,
     if (bar != NULL && (is_global || (capabilities & AMQP_CAP_SHARED)))
         name.size = (size_t)(bar - name.data);
     struct uuid digest = amqp_digest(a, is_global ? NULL : &a->container, name);
-    char *at = stpcpy(fields->name, prefix);
+    char *at = mempcpy(fields->name, prefix, strlen(prefix));
     at = put_shown(at, slice_from_text(is_global ? "global" : a->client_name),
                    SHOWN_CLIENT_BYTES);
     at = put_shown(at, name, SHOWN_NAME_BYTES);
