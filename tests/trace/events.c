@@ -272,7 +272,8 @@ on_signal(struct stage *stage, const struct words *words)
     signal->frames_sent = number(words, "sent", is_close ? sent->frames : 0);
     signal->bytes_sent = number(words, "bytes", 0);
     if (option(words, "all") != NULL)
-        *signal = (struct signal){signal->rpc, sent->frames, sent->bytes, false, false};
+        *signal = (struct signal){
+            .rpc = signal->rpc, .frames_sent = sent->frames, .bytes_sent = sent->bytes};
     broker_handle(stage->world.b, &signal->rpc);
 }
 
