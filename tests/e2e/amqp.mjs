@@ -3,13 +3,26 @@
 import net from "node:net";
 import tls from "node:tls";
 import rhea from "rhea";
+import terminus from "rhea/lib/terminus.js";
 import { REPLY_MS } from "./lib.mjs";
 
 const TLS_HEADER = Buffer.from("AMQP\x02\x01\0\0");
+const AMQP_VALUE_DESCRIPTOR = Buffer.from([0x00, 0x53, 0x77]);
 
 // rhea's decoded values do not distinguish all AMQP types, so each message also stores its raw bytes.
 const { decode } = rhea.message;
 rhea.message.decode = (bytes) => Object.assign(decode(bytes), { bytes });
+
+// rhea has no support for transactions, and would print a warning for each of their described types.
+const [COORDINATOR, DECLARE, DISCHARGE, DECLARED, TRANSACTIONAL_STATE] = [0x30, 0x31, 0x32, 0x33, 0x34];
+const described = (code, ...fields) => rhea.types.wrap_described(fields, code);
+const { unwrap_outcome: unwrapOutcome } = rhea.message;
+const { unwrap: unwrapTerminus } = terminus;
+rhea.message.unwrap_outcome = (state) => {
+  if (state?.descriptor?.value === DECLARED) return { txnId: state.value[0].value };
+  return unwrapOutcome(state?.descriptor?.value === TRANSACTIONAL_STATE ? state.value[1] : state);
+};
+terminus.unwrap = (field) => (field?.descriptor?.value === COORDINATOR ? null : unwrapTerminus(field));
 
 const errorOf = (error) => new Error(error?.condition ? `${error.condition}: ${error.description}` : `ended: ${error?.message ?? "without an error"}`);
 
@@ -95,6 +108,19 @@ export class Connection extends Endpoint {
     return this.#attach(new Sender(), this.rhea.open_sender({ target }), "sender", "target");
   }
 
+  /** Attaches a sender to the anonymous relay. */
+  relay() {
+    const sender = this.rhea.open_sender({ target: {} });
+    return this.#attach(new Sender(), sender, "sender", "target", () => sender.credit > 0);
+  }
+
+  /** Attaches a link to the transaction coordinator. */
+  coordinator() {
+    const sender = this.rhea.open_sender({ target: {} });
+    sender.local.attach.target = described(COORDINATOR);
+    return this.#attach(new Coordinator(), sender, "sender", "target", () => sender.credit > 0);
+  }
+
   /** Attaches a receiver. It has no credit unless the rhea options grant some. */
   receiver(queue, options) {
     const link = new Receiver();
@@ -103,13 +129,13 @@ export class Connection extends Endpoint {
     return this.#attach(link, receiver, "receiver", "source");
   }
 
-  #attach(link, endpoint, role, terminus) {
+  #attach(link, endpoint, role, end, isReady = () => endpoint.remote.attach?.[end]?.address) {
     link.rhea = endpoint;
     this.#links.push(link);
-    for (const event of [`${role}_open`, "message", "settled", "receiver_drained"]) endpoint.on(event, () => link.wake());
+    for (const event of [`${role}_open`, "message", "sendable", "settled", "receiver_drained"]) endpoint.on(event, () => link.wake());
     endpoint.on(`${role}_close`, () => link.end(endpoint.error));
     if (this.error) link.end(this.error);
-    return link.when("attach", () => endpoint.remote.attach?.[terminus]?.address && link);
+    return link.when("attach", () => isReady() && link);
   }
 }
 
@@ -119,6 +145,64 @@ class Sender extends Endpoint {
     const delivery = this.rhea.send(Buffer.isBuffer(message) ? message : rhea.message.encode(message), undefined, 0);
     await this.when("outcome", () => delivery.remote_settled);
     if (delivery.remote_state?.constructor.composite_type !== "accepted") throw errorOf(delivery.remote_state?.error);
+  }
+}
+
+class Coordinator extends Endpoint {
+  /** Sends a declare or discharge, and returns its outcome. Throws the error of a rejected outcome. */
+  async command(code, ...fields) {
+    const writer = new rhea.types.Writer();
+    writer.write(described(code, ...fields));
+    const delivery = this.rhea.send(Buffer.concat([AMQP_VALUE_DESCRIPTOR, writer.toBuffer()]), undefined, 0);
+    await this.when("outcome", () => delivery.remote_settled);
+    if (delivery.remote_state.error) throw errorOf(delivery.remote_state.error);
+    return delivery.remote_state;
+  }
+
+  async declare() {
+    return new Transaction(this, (await this.command(DECLARE)).txnId);
+  }
+}
+
+/** Makes the session add a state to the transfers whose delivery tags are keys of the returned map. */
+function transferStates(session) {
+  if (session.transferStates) return session.transferStates;
+  const output = session.output.bind(session);
+  session.output = (frame, payload) => {
+    const state = payload && session.transferStates.get(frame.delivery_tag);
+    if (state) frame.value.push(rhea.types.wrap(null), state); // The fields rcv-settle-mode and state.
+    output(frame, payload);
+  };
+  return (session.transferStates = new WeakMap());
+}
+
+class Transaction {
+  constructor(coordinator, id) {
+    Object.assign(this, { coordinator, id });
+  }
+
+  /** Sends a message in the transaction without waiting for its outcome, as Qpid JMS does. */
+  send(sender, message) {
+    const delivery = sender.rhea.send(message);
+    transferStates(sender.rhea.session).set(delivery.tag, described(TRANSACTIONAL_STATE, this.id));
+  }
+
+  /** Accepts and settles a received message in the transaction. */
+  accept({ delivery }) {
+    delivery.update(true, described(TRANSACTIONAL_STATE, this.id, rhea.message.accepted().described()));
+  }
+
+  async #discharge(isRollback) {
+    await new Promise(setImmediate); // rhea writes transfers before dispositions, so let it write the dispositions first.
+    await this.coordinator.command(DISCHARGE, this.id, isRollback);
+  }
+
+  commit() {
+    return this.#discharge(false);
+  }
+
+  rollBack() {
+    return this.#discharge(true);
   }
 }
 

@@ -35,3 +35,9 @@ check_PROGRAMS += tests/fuzz/fuzz-amqp
 tests_fuzz_fuzz_amqp_SOURCES = tests/fuzz/fuzz_amqp.c tests/fuzz/fuzz.h $(AMQP_RIG)
 tests_fuzz_fuzz_amqp_LDADD = src/broker/libbroker.a $(AMQP_LIBS)
 tests_fuzz_fuzz_amqp_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+
+check_PROGRAMS += tests/fuzz/fuzz-coordinator
+tests_fuzz_fuzz_coordinator_SOURCES = tests/fuzz/fuzz_coordinator.c tests/fuzz/fuzz.h $(AMQP_RIG) \
+	tests/unit/protocol/amqp/notation.c tests/unit/protocol/amqp/notation.h
+tests_fuzz_fuzz_coordinator_LDADD = src/broker/libbroker.a $(AMQP_LIBS)
+tests_fuzz_fuzz_coordinator_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer

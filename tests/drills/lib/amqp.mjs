@@ -1,8 +1,8 @@
 // The amqp drill. The clients follow the FAILOVER section of holdfast-amqp(7). A body identifies a publish, and a
 // delivery tag identifies a stored message. One sender uses no deduplication ids, so its duplicates show that the kills
 // interrupt transfers.
-import { Connection } from "../../e2e/amqp.mjs";
 import { Cluster, sleep, until } from "../../e2e/lib.mjs";
+import { killLeader, stayConnected } from "./amqp_faults.mjs";
 
 const KILLS = Number(process.argv[2]);
 const AT_ONCE = 100; // Concurrent transfers per link.
@@ -24,23 +24,7 @@ let sentAgain = 0;
 let isSending = true;
 
 const cluster = await Cluster.up({ set: { "election-timeout-ms": 1000 } });
-const { nodes, queue, access_key: key } = cluster.info;
-
-/** Calls use() with a connection to each node in rotation while hasWork() is true. */
-async function stayConnected(first, hasWork, use) {
-  for (let i = first; hasWork(); i++) {
-    const node = nodes[i % nodes.length];
-    let connection;
-    try {
-      connection = await (i % 2 ? Connection.open(node.amqps, { key, tls: { ca: cluster.ca } }) : Connection.open(node.amqp));
-      await use(connection);
-    } catch (error) {
-      if (!/^(ended|amqp:connection:forced)/.test(error.message)) errors.push(error.message);
-    }
-    connection?.end();
-    await sleep(20);
-  }
-}
+const { queue } = cluster.info;
 
 function send(name, first) {
   const unconfirmed = new Set();
@@ -51,7 +35,7 @@ function send(name, first) {
     unconfirmed.delete(body);
     accepted.add(body);
   }
-  return stayConnected(first, () => isSending || unconfirmed.size > 0, async (connection) => {
+  return stayConnected(cluster, errors, first, () => isSending || unconfirmed.size > 0, async (connection) => {
     const sender = await connection.sender(queue);
     sentAgain += unconfirmed.size;
     await Promise.all([...unconfirmed].map((body) => transfer(sender, body)));
@@ -75,7 +59,7 @@ async function consume(receiver, message, settledBefore) {
 }
 
 function receive(first) {
-  return stayConnected(first, () => true, async (connection) => {
+  return stayConnected(cluster, errors, first, () => true, async (connection) => {
     const settledBefore = settled.size;
     const receiver = await connection.receiver(queue, { credit_window: AT_ONCE });
     for (;;) consume(receiver, await receiver.when("message", () => receiver.messages.shift()), settledBefore);
@@ -87,36 +71,13 @@ function progress() {
   return until(() => settled.size >= goal, TIMEOUT_MS);
 }
 
-// A leader is faster than these clients, so it rarely has uncommitted entries unless its followers are paused.
-const each = (verb, ids) => Promise.all(ids.map((id) => cluster.command(verb, id)));
-const WAYS_TO_KILL = [
-  (leader) => cluster.command("kill", leader),
-  async function soThatItsLastEntriesSurvive(leader, followers) {
-    await each("pause", followers);
-    await cluster.command("kill", leader);
-    await each("resume", followers);
-  },
-  async function soThatItsLastEntriesAreLost(leader, followers) {
-    await each("pause", followers);
-    await each("kill", [leader, ...followers]);
-    await each("start", followers);
-    await progress();
-  },
-];
-
-async function killLeader(way) {
-  const leader = await until(() => cluster.command("leader"));
-  await way(leader, nodes.map((n) => String(n.id)).filter((id) => id !== leader));
-  await cluster.command("start", leader);
-}
-
 try {
   let isSent = false;
   Promise.all(["durable", "written", "bare"].map(send)).then(() => { isSent = true; });
   [0, 1, 2].forEach(receive);
   await progress();
   for (let kill = 1; kill <= KILLS; kill++) {
-    await killLeader(WAYS_TO_KILL[kill % WAYS_TO_KILL.length]);
+    await killLeader(cluster, kill, progress);
     await progress();
   }
   isSending = false;
