@@ -5,6 +5,7 @@ import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { after, afterEach, before, test } from "node:test";
+import rhea from "rhea";
 import { Connection, askForTls } from "./amqp.mjs";
 import { Cluster, until } from "./lib.mjs";
 
@@ -215,6 +216,29 @@ test("session list distinguishes links from sessions, and session end requeues a
   assert.match(await receiver.ended(), /amqp:link:detach-forced/);
   assert.equal((await subscriber.message()).body, "held");
   await subscriber.drop();
+});
+
+test("selectors, undeliverable-here and message groups apply before and after a change of leader", async () => {
+  const connection = await open();
+  const sender = await connection.sender("choice");
+  const filter = { "jms-selector": rhea.types.wrap_described("JMSCorrelationID = 'mine'", 0x468c00000004) };
+  const selecting = await connection.receiver("", { source: { address: "choice", filter } });
+  const [owner, other] = [await connection.receiver("", { source: "choice" }), await connection.receiver("", { source: "choice" })];
+  await sender.send({ body: "refused" });
+  await sender.send({ body: "g1", group_id: "g" });
+  await owner.settle((await owner.drain())[0], "modified", { undeliverable_here: true });
+  await sender.send({ body: "g2", group_id: "g" });
+  await sender.send({ body: "reply", correlation_id: "mine" });
+  assert.deepEqual(bodies(await selecting.drain()), ["reply"]);
+
+  ctl("cluster", "step-down", "--to", String(nodes.follower.id));
+  await findLeader(nodes.leader.id);
+  assert.deepEqual(bodies(await selecting.drain()), []);
+  assert.deepEqual(bodies(await owner.drain()), ["g2"]);
+  await sender.send({ body: "g3", group_id: "g" });
+  assert.deepEqual(bodies(await other.drain()), ["refused"]);
+  await owner.close();
+  assert.deepEqual(bodies(await other.drain()), ["g1", "g2", "g3"]);
 });
 
 test("a failover preserves dedup ids, delays and other links, and requeues the failed node's messages once", async () => {

@@ -174,6 +174,12 @@ enum broken {
     BROKEN_ACK_TIMEOUT,
     BROKEN_SHARED_LOSS,
     BROKEN_NODE_LOSS,
+
+    /* The mutants of tests/sim/checker_selective.c. */
+    BROKEN_SELECTOR,
+    BROKEN_EXCLUSION,
+    BROKEN_GROUP_RESTORE,
+    BROKEN_GROUP_RELEASE,
 };
 
 /* Activates a mutant for the entire process. BROKEN_NOTHING deactivates it. */

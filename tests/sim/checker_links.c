@@ -84,6 +84,7 @@ reported_delivery(struct sim *s, const struct sim_conn *conn, const struct deliv
     if (m->is_gone && !m->has_duplicate)
         sim_violation(s, "stays-deleted: l%llu was settled and is delivered again",
                       number);
+    selective_check_delivery(s, conn, number);
     m->is_gone = l->is_presettled;
     m->consumer = conn->number;
     m->consumer_epoch = conn->epoch;
@@ -162,6 +163,8 @@ links_reported(struct sim *s, const struct sim_conn *conn, const struct rpc_msg 
     }
     if (rpc->kind == RPC_SETTLE && r->settle.outcome <= OUTCOME_ACK)
         links_message(s, number)->is_gone = true;
+    if (rpc->kind == RPC_SETTLE && r->settle.is_undeliverable_here)
+        links_message(s, number)->excluded = conn->number;
 }
 
 /* An assignment is not fsynced, so a machine crash may undo it in MODE_CHAOS. */

@@ -54,7 +54,8 @@ check_order(const struct message *m, uint64_t now_ms)
     for (const struct message *other; (other = walk_next(&walk)) != NULL;
          walk_skip_segment(&walk)) {
         if (other->state == MESSAGE_WAITING && other->ready_ms <= now_ms &&
-            order_precedes(m->queue, other, m))
+            order_precedes(m->queue, other, m) &&
+            !selective_may_overtake(world, m, other))
             sim_violation(world,
                           "order: the message with order %llu is delivered before the "
                           "waiting message with order %llu",
@@ -81,6 +82,8 @@ __wrap_message_assign(struct state *s,
     if (s->undo_log != NULL &&
         m->queue->counts.messages - m->queue->counts.dead <= SCAN_MAX)
         check_order(m, now_ms);
+    if (s->undo_log != NULL)
+        selective_check_assignment(world, m, to);
     if (m->fields.ttl_ms != 0 && now_ms >= m->fields.received_ms + LINKS_TTL_MS)
         sim_violation(world, "not-late: a message is delivered after its time to live");
     if (consumer_of(to) != NULL && consumer_of(to)->client != NULL)

@@ -26,13 +26,19 @@ attach(struct sim *s, struct sim_client *c)
     struct link_client *l = &c->link;
     struct request *r = request_about(c, RPC_LOGIN, 0);
     l->is_presettled = links_may_presettle(s) && sim_chance(s, 400);
-    l->limit = l->held_count = 0;
+    l->limit = l->held_count = l->exclusions = 0;
     l->heard_us = s->now_us;
     r->login->role = l->is_producer ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
     r->login->link = (struct link_fields){
         sizeof LINKS_QUEUE - 1, LINKS_QUEUE, .may_create = true,
         .is_presettled = l->is_presettled,
         .options = has_standard_outcomes(c) ? LINK_STANDARD_OUTCOMES : 0};
+    if (selective_is_simulated(s))
+        r->login->link.options |= LINK_MESSAGE_GROUPS;
+    l->has_selector =
+        selective_is_simulated(s) && !l->is_producer && sim_chance(s, 400);
+    if (l->has_selector)
+        r->login->link.selector = blob_copy(slice_from_text(LINKS_SELECTOR));
     client_send(s, c, r);
 }
 
@@ -46,12 +52,19 @@ publish(struct sim *s, struct sim_client *c)
     put_u64(body, number);
     struct request *r = request_about(c, RPC_PUBLISH, number);
     struct publish_parts parts = {.body = {body, sizeof body},
+                                  .key = slice_from_text(selective_group_of(s, number)),
                                   .dedup = {body, sizeof body}};
     r->publish.fields =
         (struct message_fields){.type = BODY_AMQP,
                                 .durability = 2,
                                 .priority = 8,
                                 .delay_rest_ms = number % 3 == 0 ? 300 : 0};
+    if (selective_is_simulated(s)) {
+        /* Selectors read the group of an AMQP message from its body, and that of other messages
+         * from the message key. */
+        r->publish.fields.type = BODY_BINARY;
+        r->publish.fields.priority = number % 5 == 0 ? 4 : 8;
+    }
     if (number % 4 == 0) {
         r->publish.fields.ttl_ms = LINKS_TTL_MS;
         links_message(s, number)->may_be_gone = true;
@@ -73,6 +86,10 @@ settle(struct sim *s,
         outcome = OUTCOME_FAILED;
     r->settle = (struct settle_fields){
         .id = m->id, .has_id = true, .outcome = outcome, .delivery_seq = held.seq};
+    r->settle.is_undeliverable_here = outcome > OUTCOME_ACK &&
+                                      selective_may_exclude(s, held.number) &&
+                                      sim_chance(s, 500);
+    c->link.exclusions += r->settle.is_undeliverable_here;
     if (outcome == OUTCOME_RELEASE || outcome == OUTCOME_FAILED)
         r->settle.reason = reason_new(slice_of("no stock", sim_range(s, 0, 8)));
     m->may_be_gone =

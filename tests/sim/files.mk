@@ -10,6 +10,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker_clock.c \
 	tests/sim/checker_dispatch.c \
 	tests/sim/checker_segments.c \
+	tests/sim/checker_selective.c \
 	tests/sim/checker_sessions.c \
 	tests/sim/checker_links.c \
 	tests/sim/checker_order.c \
@@ -92,6 +93,8 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=api_new_release,--wrap=message_return \
 	-Wl,--wrap=dispatch,--wrap=ack_timeouts_expire,--wrap=isolation_requeue_lost,--wrap=session_end_link \
 	-Wl,--wrap=broker_close_origin \
+	-Wl,--wrap=selective_set_selector,--wrap=selective_exclude,--wrap=selective_restore_groups \
+	-Wl,--wrap=waiting_report_all \
 	-Wl,--wrap=entry_add,--wrap=settle_apply \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \

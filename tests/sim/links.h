@@ -22,6 +22,8 @@ struct link_delivery {
 struct link_client {
     bool is_producer;
     bool is_presettled;
+    bool has_selector;
+    uint32_t exclusions; /* The messages that the link has declared undeliverable. */
     bool has_temporary_queue; /* True for the client of client_temporary.c. */
     uint64_t unsure;          /* The message whose publish has no reply yet, or 0. */
     /* The total number of deliveries that the client has allowed so far. It never
@@ -42,6 +44,8 @@ struct linked {
     /* True if the consumer's node has passed the delivery to the client. */
     bool has_passed;
     uint64_t counts_seen; /* One bit for each delivery count that a client has seen. */
+    uint64_t
+        excluded; /* The last connection that has declared it undeliverable, or 0. */
     bool is_confirmed;
     /* True if the message may be missing, because a client tried to remove it or it has
      * a time to live. */
@@ -112,5 +116,34 @@ void dispatch_check_return(struct sim *s,
 /* Checks that a leader whose epoch began at began_ms has no overdue message in flight. */
 void
 dispatch_check_overdue(struct sim *s, const struct state *state, uint64_t began_ms);
+
+/* checker_selective.c */
+
+#define LINKS_SELECTOR "JMSXGroupID IS NULL OR JMSXGroupID <> 'b'"
+
+struct session;
+
+/* Returns true if the links use groups, selectors and undeliverable-here with this seed. */
+bool selective_is_simulated(const struct sim *s);
+
+/* Returns the group of the message with this number, which is empty if it has none. */
+const char *selective_group_of(const struct sim *s, uint64_t number);
+
+/* Returns true if a client may declare the message with this number undeliverable. */
+bool selective_may_exclude(const struct sim *s, uint64_t number);
+
+/* Returns true if m may be delivered before the earlier waiting message `other`. */
+bool selective_may_overtake(const struct sim *s,
+                            const struct message *m,
+                            const struct message *other);
+
+/* Checks a waiting message that the leader is about to assign to the session `to`. */
+void selective_check_assignment(struct sim *s,
+                                const struct message *m,
+                                const struct session *to);
+
+/* Checks a delivery of the message with this number that a broker sends to a client. */
+void
+selective_check_delivery(struct sim *s, const struct sim_conn *conn, uint64_t number);
 
 #endif

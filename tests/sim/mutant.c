@@ -491,6 +491,23 @@ static const struct mutant mutants[] = {
     {.name = "node-loss",
      .what = "the loss of a node uses up delivery attempts",
      .broken = BROKEN_NODE_LOSS},
+    /* The mutants of selective consumers. */
+    {.name = "selector-lost",
+     .what = "a reattached link loses its selector",
+     .broken = BROKEN_SELECTOR,
+     .plan = "2000 transfer -, 3000 transfer -, 4000 transfer -, 5000 transfer -, "
+             "6000 transfer -, 7000 transfer -, 8000 transfer -, 9000 transfer -"},
+    {.name = "undeliverable",
+     .what = "the leader ignores undeliverable-here",
+     .broken = BROKEN_EXCLUSION},
+    {.name = "group-lost",
+     .what = "a new leader does not know the owners of message groups",
+     .broken = BROKEN_GROUP_RESTORE,
+     .plan = "2000 transfer -, 3000 transfer -, 4000 transfer -, 5000 transfer -, "
+             "6000 transfer -, 7000 transfer -, 8000 transfer -, 9000 transfer -"},
+    {.name = "group-stuck",
+     .what = "links do not return to the messages of a group whose owner has left",
+     .broken = BROKEN_GROUP_RELEASE},
     /* The mutants of the handling of unresponsive followers. */
     {.name = "no-pause",
      .what = "a stopped follower gets new deliveries",

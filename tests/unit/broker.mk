@@ -41,6 +41,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_stats.c \
 	tests/unit/broker/test_storage_quota.c \
 	tests/unit/broker/test_tasks.c \
+	tests/unit/broker/test_selective.c \
 	tests/unit/broker/test_send.c \
 	tests/unit/broker/test_bindings.c \
 	tests/unit/broker/test_transaction.c \

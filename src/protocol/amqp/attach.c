@@ -280,7 +280,7 @@ send_broker_login(struct amqp *a,
     fields->options = link->options;
     amqp_node_fill_login(a, link, attach, r->login);
     /* The selector of a topic subscriber belongs to its subscription. */
-    if (attach->ours.filters.selector.size > 0 && r->login->node.selector == NULL)
+    if (attach->ours.filters.selector.size > 0 && link->node_request != NODE_SUBSCRIBE)
         fields->selector = blob_copy(attach->ours.filters.selector);
     /* A presettled message needs no acknowledgement, so it counts against its queue's
      * limits until the broker learns that it was sent. A link with presettled

@@ -19,6 +19,7 @@ Suite *suite_ids(void);
 Suite *suite_keys(void);
 Suite *suite_link(void);
 Suite *suite_nodes(void);
+Suite *suite_selective(void);
 Suite *suite_late_delete(void);
 Suite *suite_receive(void);
 Suite *suite_lease(void);
