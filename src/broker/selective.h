@@ -64,6 +64,16 @@ bool selective_needs_group(const struct consumer *consumer, const struct message
  * reattached. The second call releases the groups if the link does not use groups. */
 void selective_restore_groups(struct broker *b, struct consumer *consumer);
 
+/* Describes a consumer to an operator. */
+struct selective_summary {
+    struct slice
+        selector;    /* Borrowed from the consumer. Empty if it has no selector. */
+    uint32_t groups; /* The number of message groups that the consumer owns. */
+};
+
+/* Returns the summary of the session's consumer. It is empty on a follower. */
+struct selective_summary selective_summary_of(const struct session *x);
+
 /* --- The search (selective.c) --- */
 
 /* Makes a consumer selective, if it is not selective yet. The consumer leaves lq->ready_consumers,

@@ -429,6 +429,16 @@ rules_would_accept(const struct selective *s, const struct message *m)
     return is_match;
 }
 
+struct selective_summary
+selective_summary_of(const struct session *x)
+{
+    const struct selective *s =
+        consumer_of(x) == NULL ? NULL : consumer_of(x)->selective;
+    if (s == NULL)
+        return (struct selective_summary){.groups = 0};
+    return (struct selective_summary){predicate_text(s->selector), s->group_count};
+}
+
 void
 rules_fini(struct broker *b, struct selective *s)
 {

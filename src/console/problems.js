@@ -18,7 +18,7 @@ const TITLES = {
   behind: "Behind the topic",
   certificate: "Certificate expiring",
   growing: "Backlog growing",
-  "look-ahead": "Blocked message keys",
+  "look-ahead": "Search on disk stopped",
   memory: "Memory low",
   missed: "Messages missed",
 };

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "broker/operate.h"
+#include "broker/selective.h"
 #include "broker/session.h"
 #include "diagnostics/sample.h"
 #include "queue/leased.h"
@@ -119,6 +120,19 @@ put_known(struct json_writer *w, const char *name, const char *text)
         json_put_string(w, name, text);
 }
 
+/* A selector comes from a client, so it is shortened and cleaned like a failure reason. */
+static void
+put_selective(struct json_writer *w, const struct session *x)
+{
+    struct selective_summary summary = selective_summary_of(x);
+    struct blob *selector = reason_new(summary.selector);
+    if (selector != NULL)
+        json_put_text(w, "selector", blob_slice(selector));
+    blob_put(selector);
+    if (summary.groups > 0)
+        json_put_u64(w, "groups", summary.groups);
+}
+
 void
 consumer_put(struct json_writer *w, const struct consumer_row *row, uint64_t now_ms)
 {
@@ -131,6 +145,7 @@ consumer_put(struct json_writer *w, const struct consumer_row *row, uint64_t now
         json_put_u64(w, "since_ms", x->is_saved ? x->saved_ms : uuid7_ms(&x->id));
         if (x->is_saved)
             json_put_u64(w, "until_ms", session_deadline_ms(x));
+        put_selective(w, x);
     } else {
         json_put_u64(w, "poller", row->poller->number);
         json_put_u64(w, "since_ms", row->poller->since_ms);

@@ -410,9 +410,11 @@ look_ahead(struct problem_text *s, const struct problem_subject *of)
                    "A consumer is idle although messages are waiting on disk.");
     bytes_put_text(&s->cause,
                    "The leader has read ahead as far as its memory limit allows, and "
-                   "all those messages wait for others with the same key.");
+                   "all those messages wait for others with the same key, belong to "
+                   "other consumers' groups, or do not match the consumer's selector.");
     advise(s, of,
-           "Acknowledge or dead-letter the in-flight messages that block their keys.");
+           "Acknowledge or dead-letter the in-flight messages that block their keys, "
+           "or consume or delete the messages that no selector matches.");
 }
 
 /* Explains why a queue's messages are not being consumed, if delivery is paused,

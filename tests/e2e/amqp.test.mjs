@@ -237,6 +237,8 @@ test("selectors, undeliverable-here and message groups apply before and after a 
   assert.deepEqual(bodies(await owner.drain()), ["g2"]);
   await sender.send({ body: "g3", group_id: "g" });
   assert.deepEqual(bodies(await other.drain()), ["refused"]);
+  const { sessions } = ctl("session", "list", "--queue", "choice");
+  assert.deepEqual(sessions.map((s) => [s.selector, s.groups]), [["JMSCorrelationID = 'mine'", undefined], [undefined, 1], [undefined, undefined]]);
   await owner.close();
   assert.deepEqual(bodies(await other.drain()), ["g1", "g2", "g3"]);
 });

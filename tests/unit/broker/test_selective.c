@@ -9,7 +9,6 @@
 #include "rpc/reattach.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define PUBLISHER    1
@@ -525,6 +524,78 @@ START_TEST(a_search_on_disk_stops_at_the_look_ahead_limit_and_reports_that)
 }
 END_TEST
 
+static uint32_t
+random_below(uint64_t *state, uint32_t limit)
+{
+    *state = *state * 6364136223846793005u + 1442695040888963407u;
+    return (uint32_t)(*state >> 33) % limit;
+}
+
+static bool
+is_unacked(unsigned serial)
+{
+    const struct message *m = queue_message(world_queue(&w), &ids[serial]);
+    return m != NULL && m->state == MESSAGE_UNACKED;
+}
+
+/* Links 2 and 3 together select every message, and link 4 is replaced now and then. */
+static void
+act_at_random(uint64_t *state)
+{
+    static const char *const keys[] = {"", "k", "l", "m"};
+    uint32_t action = random_below(state, 10);
+    uint32_t link = 2 + random_below(state, 3);
+    if (action < 3) {
+        struct request *r = publish_request(random_below(state, 3) == 0 ? "a" : "b",
+                                            keys[random_below(state, 4)]);
+        r->publish.fields.priority = (uint8_t)(7 + random_below(state, 2));
+        r->publish.fields.delay_rest_ms = random_below(state, 5) == 0 ? 10 : 0;
+        world_send(&w, r);
+    } else if (action < 5) {
+        credit(link, states[link].delivered + random_below(state, 3), 0);
+    } else if (action < 9) {
+        unsigned serial = 0;
+        while (serial < next_serial && (!is_unacked(serial) || random_below(state, 2)))
+            serial++;
+        if (serial < next_serial)
+            settle(serial, action < 7 ? OUTCOME_ACK : OUTCOME_UNSEEN,
+                   action == 8 && holders[serial] == 4);
+    } else {
+        detach(4);
+        attach(4, PLAIN, NULL, 0);
+    }
+}
+
+/* output_after() runs broker_check(), which compares the cursors with a complete search. */
+START_TEST(no_search_misses_a_message_in_any_key_mode_with_paging)
+{
+    uint64_t state = (uint64_t)_i;
+    memset(ids, 0, sizeof ids);
+    begin(&(struct broker_options){
+        .seed = 1, .resident_bytes = 2048, .segment_bytes = 1024});
+    w.b->pager.limits.look_ahead_bytes = 1u << 20;
+    set_setting(&w, SETTING_KEY_MODE, (uint64_t)_i % 4);
+    attach(2, 0, "to = 'a'", 0);
+    attach(3, 0, "to = 'b'", 0);
+    attach(4, PLAIN, NULL, 0);
+    for (unsigned step = 0; step < 600; step++) {
+        act_at_random(&state);
+        (void)output_after(step % 2);
+    }
+    detach(4);
+    credit(2, MESSAGES_MAX, 0);
+    credit(3, MESSAGES_MAX, 0);
+    for (unsigned ms = 0; ms < 2000 && world_queue(&w)->counts.messages > 0; ms++) {
+        (void)output_after(1);
+        for (unsigned serial = 0; serial < next_serial; serial++)
+            if (is_unacked(serial))
+                settle(serial, OUTCOME_ACK, false);
+    }
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
+    ck_assert_uint_gt(world_queue(&w)->totals.paged_in, 0);
+}
+END_TEST
+
 Suite *
 suite_selective(void)
 {
@@ -557,6 +628,8 @@ suite_selective(void)
     tcase_add_test(tc, long_selectors_have_a_memory_limit);
     tcase_add_test(tc, a_selector_finds_a_message_on_disk);
     tcase_add_test(tc, a_search_on_disk_stops_at_the_look_ahead_limit_and_reports_that);
+    tcase_add_loop_test(tc, no_search_misses_a_message_in_any_key_mode_with_paging, 0,
+                        200);
     suite_add_tcase(suite, tc);
     return suite;
 }
