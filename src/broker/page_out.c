@@ -331,6 +331,9 @@ continue_selection(struct broker *b)
     }
     if (bytes > 0) {
         compaction_schedule(b, lq);
+        /* A page-out can change the next message of a key, which wakes selective consumers. */
+        if (lq->ready_selective > 0)
+            dispatch_soon(b, lq);
         if (pager_has_consumers(b, lq))
             timer_advance(b, &lq->timers[TIMER_PAGE_IN], 0);
     }

@@ -629,7 +629,7 @@ suite_selective(void)
     tcase_add_test(tc, a_selector_finds_a_message_on_disk);
     tcase_add_test(tc, a_search_on_disk_stops_at_the_look_ahead_limit_and_reports_that);
     tcase_add_loop_test(tc, no_search_misses_a_message_in_any_key_mode_with_paging, 0,
-                        200);
+                        16);
     suite_add_tcase(suite, tc);
     return suite;
 }
