@@ -165,7 +165,7 @@ END_TEST
 START_TEST(a_settle_round_trips)
 {
     static const struct settle_fields sample = {
-        ID(1), true, true, OUTCOME_UNSEEN, UINT32_MAX, NULL, UINT32_MAX - 1};
+        ID(1), true, true, true, OUTCOME_UNSEEN, UINT32_MAX, NULL, UINT32_MAX - 1};
     struct request *r = request_of(RPC_SETTLE);
     memcpy(&r->settle, &sample, sizeof sample);
     r->settle.reason = reason_new(slice_from_text("why"));
@@ -421,7 +421,10 @@ START_TEST(a_reattach_round_trips)
     memset(a->identity.name, 'n', IDENTITY_NAME_BYTES);
     a->sent[a->sent_count++] = (struct sent_message){ID(6), 49};
     a->sent[a->sent_count++] = (struct sent_message){ID(7), 50};
+    a->selector = blob_copy(slice_from_text("a = 1"));
+    a->exclusions = (struct recent_exclusions){2, {ID(8), ID(9)}};
     struct reattach *decoded = round_trip(&a->rpc);
+    expect_blob(&a->selector, &decoded->selector, 0);
     ck_assert_mem_eq(&decoded->state, &a->state, size - sizeof a->rpc);
     /* The delivery number now exceeds the client's total number of deliveries. */
     a->sent[1].number++;
