@@ -129,9 +129,9 @@ disk_space_allows_account(const struct broker *b,
     if (q->topic == NULL)
         return !exceeds_share(b, q, all_bytes - a->bytes[ACCOUNT_ARCHIVE]);
     /* The tenant's bytes in backlogs count for a topic too, because a topic message can
-     * be paged out as a dead letter of a subscription. */
+     * be paged out from a subscription's queue or dead-letter queue. */
     return topic_needed_from(q->topic) == TOPIC_NOT_NEEDED &&
-           !exceeds_share(b, q, a->bytes[ACCOUNT_BACKLOG]);
+           !exceeds_share(b, q, a->bytes[ACCOUNT_BACKLOG] + account_unsharing_bytes(a));
 }
 
 /* --- Trimming --- */

@@ -13,6 +13,7 @@
 #include "broker/backfill.h"
 #include "broker/filter_pace.h"
 #include "broker/internal.h"
+#include "broker/storage_quota.h"
 #include "broker/subscriber.h"
 #include "queue/message_source.h"
 #include "queue/subscription.h"
@@ -115,6 +116,33 @@ check_filters(const struct broker *b,
     return is_exhausted ? FAILURE_FILTER_WORK : 0;
 }
 
+/* Checks that the tenant may store all copies of a message that can be paged out, because each of
+ * them then needs the full size on disk. The caller has already checked the first copy.
+ * lq->matches must be set. Returns 0 or an error code. */
+static unsigned
+check_copies(const struct broker *b,
+             const struct leader_queue *lq,
+             struct tenant *tenant,
+             uint64_t cost_bytes)
+{
+    const struct topic *t = lq->queue->topic;
+    const struct queue *receiver = NULL;
+    uint64_t copies = 0;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        if (!subscription_is_selected(t, i, lq->matches))
+            continue;
+        const struct queue *q = subscription_destination(b->state, t->subscriptions[i]);
+        if (q != NULL && !q->is_dedicated) {
+            receiver = q;
+            copies++;
+        }
+    }
+    return copies > 1
+               ? storage_quota_check_copies(b, tenant, receiver,
+                                            b->admitted_bytes + copies * cost_bytes)
+               : 0;
+}
+
 /* If the topic has an archive, a subscription with a full queue catches up later. Without an
  * archive it would lose the message, so the publish is rejected.
  *
@@ -131,6 +159,9 @@ fanout_check(const struct broker *b,
     if (b->is_full)
         return FAILURE_NO_DISK_SPACE;
     unsigned code = check_filters(b, lq, tenant, publish);
+    if (code == 0)
+        code = check_copies(b, lq, tenant,
+                            (uint64_t)publish->body->size + MESSAGE_COST_BYTES);
     if (code != 0 || lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
         return code;
     for (uint32_t i = 0; i < t->subscription_count; i++) {

@@ -94,17 +94,23 @@ check_dedups(const struct broker *b, struct tenant *t)
                                           : reject(t, FAILURE_NO_MEMORY);
 }
 
+static bool
+exceeds_quota(const struct broker *b, const struct tenant *t, uint64_t cost_bytes)
+{
+    uint64_t limit = quota_get(&t->quotas, QUOTA_STORED_BYTES);
+    return limit <= QUOTA_MAX &&
+           account_stored_bytes(account_of(b, t)) + cost_bytes > limit;
+}
+
 unsigned
 storage_quota_check(const struct broker *b,
                     struct tenant *t,
                     uint64_t cost_bytes,
                     bool has_dedup)
 {
-    uint64_t limit = quota_get(&t->quotas, QUOTA_STORED_BYTES);
     if (has_dedup)
         cost_bytes += DEDUP_COST_BYTES;
-    if (limit <= QUOTA_MAX &&
-        account_stored_bytes(account_of(b, t)) + cost_bytes > limit)
+    if (exceeds_quota(b, t, cost_bytes))
         return quota_reject(t, QUOTA_STORED_BYTES, 1);
     if (b->has_memory_pressure)
         return FAILURE_NO_MEMORY;
@@ -122,6 +128,17 @@ storage_quota_check_disk(const struct broker *b,
         disk_space_allows_account(b, q, account_of(b, t), cost_bytes))
         return 0;
     return reject(t, FAILURE_NO_DISK_SPACE);
+}
+
+unsigned
+storage_quota_check_copies(const struct broker *b,
+                           struct tenant *t,
+                           const struct queue *q,
+                           uint64_t cost_bytes)
+{
+    return exceeds_quota(b, t, cost_bytes)
+               ? quota_reject(t, QUOTA_STORED_BYTES, 1)
+               : storage_quota_check_disk(b, t, q, cost_bytes);
 }
 
 uint64_t

@@ -39,6 +39,14 @@ unsigned storage_quota_check_disk(const struct broker *b,
                                   const struct queue *q,
                                   uint64_t cost_bytes);
 
+/* Returns 0 if the tenant's quota and its share of the disk have space for copies of a topic
+ * message that need cost_bytes once they are paged out. q is any queue that receives a copy. The
+ * copies share their memory, so the memory is not checked. Fails like storage_quota_check_disk(). */
+unsigned storage_quota_check_copies(const struct broker *b,
+                                    struct tenant *t,
+                                    const struct queue *q,
+                                    uint64_t cost_bytes);
+
 /* Returns true if the tenant may use `amount` more bytes of a resource that all tenants
  * share, such as the memory for deduplication ids. `counter` selects the resource.
  * max_bytes is its capacity, and used_bytes is the current usage of all tenants

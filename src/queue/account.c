@@ -210,6 +210,9 @@ recount_messages(struct accounts *all, const struct tree *ids)
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
         account_add(all, m->fields.account, ACCOUNT_MESSAGES,
                     message_cost_bytes(m) - message_shared_bytes(m));
+        if (!m->queue->is_dedicated)
+            account_add(all, m->fields.account, ACCOUNT_COPIES,
+                        message_shared_bytes(m));
     }
 }
 

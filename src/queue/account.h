@@ -16,6 +16,7 @@
 #include "base/bytes.h"
 #include "base/list.h"
 #include "base/map.h"
+#include "base/minmax.h"
 
 #define ACCOUNT_ID_MAX      ((UINT64_C(1) << 42) - 1)
 #define ACCOUNT_CACHE_SLOTS 64
@@ -28,6 +29,9 @@ enum account_counter {
      * messages. */
     ACCOUNT_MESSAGES,
     ACCOUNT_SHARED, /* The data that the copies of a topic message share, counted once. */
+    /* The same data, counted once for each resident copy that can be paged out. Such a copy gets
+     * data of its own on disk. */
+    ACCOUNT_COPIES,
     ACCOUNT_DEDUPS,
     ACCOUNT_PRODUCERS, /* The producers, without their in-flight windows. */
     ACCOUNT_WINDOWS,   /* The in-flight windows of the producers. */
@@ -121,12 +125,20 @@ account_memory_bytes(const struct account *a)
            a->bytes[ACCOUNT_SUBSCRIPTIONS];
 }
 
-/* Returns everything that the account has in memory, in backlogs and in archives. */
+/* Returns by how much the account would grow if its copies of topic messages were paged out. */
+static inline uint64_t
+account_unsharing_bytes(const struct account *a)
+{
+    return excess_u64(a->bytes[ACCOUNT_COPIES], a->bytes[ACCOUNT_SHARED]);
+}
+
+/* Returns everything that the account has in memory, in backlogs and in archives. Each copy of a
+ * topic message that can be paged out counts in full. */
 static inline uint64_t
 account_stored_bytes(const struct account *a)
 {
-    return account_memory_bytes(a) + a->bytes[ACCOUNT_BACKLOG] +
-           a->bytes[ACCOUNT_ARCHIVE];
+    return account_memory_bytes(a) + account_unsharing_bytes(a) +
+           a->bytes[ACCOUNT_BACKLOG] + a->bytes[ACCOUNT_ARCHIVE];
 }
 
 /* Returns the account that has the most bytes in the table, or 0 if the table is empty. */

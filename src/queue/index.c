@@ -77,6 +77,8 @@ add_counts(struct queue *q, const struct message *m, uint64_t sign)
     q->counts.shared_bytes += shared_bytes;
     *q->all_bytes += bytes - shared_bytes;
     account_add(q->accounts, m->fields.account, ACCOUNT_MESSAGES, bytes - shared_bytes);
+    if (shared_bytes != 0 && !q->is_dedicated)
+        account_add(q->accounts, m->fields.account, ACCOUNT_COPIES, shared_bytes);
 }
 
 static void
@@ -489,6 +491,9 @@ free_messages(struct state *s, struct tree *ids)
         chain = chain->next;
         if (m->queue->is_dedicated)
             uncount_dedicated(m->queue, m);
+        else
+            account_add(&s->accounts, m->fields.account, ACCOUNT_COPIES,
+                        -(uint64_t)message_shared_bytes(m));
         account_add(&s->accounts, m->fields.account, ACCOUNT_MESSAGES,
                     message_shared_bytes(m) - message_cost_bytes(m));
         m->state = MESSAGE_NONE;

@@ -5,6 +5,7 @@
 #include "broker/access.h"
 #include "broker/audit.h"
 #include "broker/internal.h"
+#include "broker/topics.h"
 #include "queue/backlog.h"
 #include "queue/producer.h"
 #include "queue/subscription.h"
@@ -256,6 +257,36 @@ START_TEST(the_archive_and_the_copies_in_subscriptions_are_charged)
 END_TEST
 
 /* --- Shares of the memory --- */
+
+/* Every copy gets a body of its own when it is paged out. */
+START_TEST(each_copy_that_can_be_paged_out_is_charged_in_full)
+{
+    const uint64_t copies = 20;
+    const struct subscription_options options = {.outlives_queue = true,
+                                                 .fallback = slice_from_text("demo")};
+    begin(0);
+    ck_assert_uint_eq(news_create_topic(&n), 0);
+    for (unsigned i = 0; i < copies; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "missing%u", i);
+        ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, "news"),
+                                      slice_from_text(name), &options, 0),
+                          0);
+    }
+    set_key("FLOOD", copies * COST_BYTES / 2);
+    ck_assert_uint_eq(send_as("FLOOD", "news", NULL), FAILURE_QUOTA_STORED_BYTES);
+    set_key("FLOOD", copies * COST_BYTES * 3 / 2);
+    ck_assert_uint_eq(send_as("FLOOD", "news", NULL), 0);
+    ck_assert_uint_ge(usage("FLOOD"), copies * COST_BYTES);
+    ck_assert_uint_eq(send_as("FLOOD", "news", NULL), FAILURE_QUOTA_STORED_BYTES);
+
+    uint64_t batch;
+    ck_assert_int_eq(broker_delete_queue(n.w.b, slice_from_text("demo"), &batch),
+                     ST_OK);
+    ck_assert_uint_eq(usage("FLOOD"),
+                      topic_archive_bytes(news_queue(&n, "news")->topic));
+}
+END_TEST
 
 START_TEST(a_flood_of_many_queues_leaves_memory_for_other_keys)
 {
@@ -512,6 +543,7 @@ suite_storage_quota(void)
     tcase_add_test(tc, deduplication_ids_history_and_dead_letters_are_charged);
     tcase_add_test(tc, the_backlog_is_charged_until_its_files_are_deleted);
     tcase_add_test(tc, the_archive_and_the_copies_in_subscriptions_are_charged);
+    tcase_add_test(tc, each_copy_that_can_be_paged_out_is_charged_in_full);
     tcase_add_test(tc, a_flood_of_many_queues_leaves_memory_for_other_keys);
     tcase_add_test(tc, a_numeric_quota_does_not_lift_the_share_of_the_memory);
     tcase_add_test(tc, a_small_tenant_can_publish_after_several_floods);
