@@ -24,7 +24,7 @@
 /* Limits of the WebSocket protocol's extended mode. */
 /* The highest value that the queue setting max-message-bytes can have. */
 #define LIMIT_MESSAGE_BYTES        (1u << 20)
-/* The maximum size of a publisher's WebSocket message. It fits the largest message even
+/* The maximum size of a client's WebSocket message. It fits the largest message even
  * if JSON escaping turns every byte into six, and leaves space for the other fields. */
 #define LIMIT_EXTENDED_FRAME_BYTES (6 * LIMIT_MESSAGE_BYTES + (64u << 10))
 /* The longest delivery delay or retry delay, 365 days. */

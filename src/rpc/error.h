@@ -110,6 +110,11 @@ enum failure_kind {
       "Invalid retry. Must be true or an integer from 0 to 604800 (31536000 in "       \
       "extended mode). requeue and unseen must be booleans.")                          \
     X(FAILURE_REASON, 308, REQUEST, "Invalid reason. Must be a string.")               \
+    X(FAILURE_ACKS, 309, REQUEST, \
+      "Invalid acks. Must be an array of one or more message ids.") \
+    X(FAILURE_PUBLISH_LIST, 310, REQUEST, \
+      "Invalid publish. Must be an array of objects that name their queue or topic " \
+      "in the field to.") \
     /* Administrators */                                                               \
     X(FAILURE_COMMAND, 400, REQUEST, "Invalid command (cmd).")                         \
     X(FAILURE_SUBSCRIBE, 401, REQUEST,                                                 \

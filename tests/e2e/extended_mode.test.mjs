@@ -187,3 +187,59 @@ test("clients with an access key stay connected and in extended mode after a fai
   ctl("key", "delete", everything.id, "--yes");
   for (const client of [publisher, subscriber]) await until(() => client.closeCode === 1006);
 });
+
+test("ack and publish is atomic, and checks the permission and the limits of each destination", async () => {
+  for (const name of ["step", "next", "private"]) ctl("queue", "create", name);
+  ctl("queue", "set", "next", "max-messages=3");
+  ctl("topic", "create", "steps");
+  const key = newKey("stepper", "step*:consume,publish next*:consume,publish");
+  const publisher = await logIn("step", "publisher", { key });
+  const acks = [await publish(publisher, { body: "a" }), await publish(publisher, { body: "b" })];
+  const subscriber = await logIn("step", "subscriber", { key, capacity: 2 });
+  for (const id of acks) assert.equal((await subscriber.message()).id, id);
+
+  const valid = { to: "next", body: "x" };
+  const then = (second) => ({ acks, publish: [valid, second] });
+  for (const [request, code, index] of [
+    [{ id: acks[0], ack: 1, publish: [valid] }, 309],
+    [{ acks: [], publish: [valid] }, 309],
+    [{ acks: [acks[0], 7] }, 309],
+    [{ acks, publish: valid }, 310],
+    [then([valid]), 310, 1],
+    [then({ body: "x" }), 310, 1],
+    [then({ to: "next\0", body: "x" }), 310, 1],
+    [then({ to: "private", body: "x" }), 660, 1],
+    [then({ to: "private-missing", body: "x" }), 660, 1],
+    [then({ to: "next-missing", body: "x" }), 600, 1],
+    [then({ to: "topics/steps-missing", body: "x" }), 630, 1],
+    [then({ to: "steps", body: "x" }), 655, 1],
+    [then({ ...valid, body: "x".repeat(MIB + 1) }), 605, 1],
+    [{ acks, publish: Array(4).fill(valid) }, 210, 3],
+    [{ acks, publish: Array(10001).fill(valid) }, 616, 10000],
+    [{ acks: [acks[0], acks[0]], publish: [valid] }, 617],
+  ]) {
+    const reply = await subscriber.ask({ ...request, context: code });
+    assert.deepEqual([reply.context, reply.code, reply.index], [code, code, index], reply.reason);
+  }
+
+  const large = { to: "next", body: "y".repeat(MIB), publisherkey: "k" };
+  const request = { acks, publish: [large, { to: "topics/steps", body: "z" }, { ...valid, durability: 0 }] };
+  const { ids } = succeeds(await subscriber.ask(request));
+  refused(await subscriber.ask(request), 617);
+  assert.deepEqual(["step", "next", "private"].map((name) => ctl("queue", "show", name).messages), [0, 2, 0]);
+  const next = await logIn("next", "subscriber", { key, capacity: 2 });
+  const [first, second] = [await next.message(), await next.message()];
+  assert.deepEqual([first.id, first.body, first.publisherkey, second.id], [ids[0], large.body, "k", ids[2]]);
+});
+
+test("a queue password allows an atomic ack, but no publish with it", async () => {
+  ctl("queue", "create", "unreachable");
+  const [publisher, subscriber] = [await cluster.publisher(), await cluster.subscriber(1, { extended: true })];
+  clients.push(publisher, subscriber);
+  const acks = [await publish(publisher, { body: "a" })];
+  await subscriber.message();
+  for (const to of ["unreachable", cluster.info.queue]) {
+    assert.equal((await subscriber.ask({ acks, publish: [{ to, body: "x" }] })).code, 660);
+  }
+  assert.deepEqual(await subscriber.ask({ acks }), { status: "Success.", ids: [] });
+});

@@ -15,6 +15,7 @@
 #include "base/text.h"
 #include "protocol/websocket/reply.h"
 #include "protocol/websocket/request.h"
+#include "rpc/transaction.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/gateway/round_trip.h"
 
@@ -93,6 +94,19 @@ is_same_admin(const struct admin_fields *a, const struct admin_fields *b)
 }
 
 static bool
+is_same_transaction(const struct transaction *a, const struct transaction *b)
+{
+    if (a->size_bytes != b->size_bytes || a->send_count != b->send_count ||
+        a->settlement_count != b->settlement_count)
+        return false;
+    for (uint32_t i = 0; i < a->send_count; i++)
+        if (a->sends[i].target != b->sends[i].target ||
+            !is_same_publish(&a->sends[i].publish, &b->sends[i].publish))
+            return false;
+    return true;
+}
+
+static bool
 is_same_request(const struct request *a, const struct request *b)
 {
     if (a->rpc.kind != b->rpc.kind || a->code != b->code || a->ends != b->ends ||
@@ -106,6 +120,8 @@ is_same_request(const struct request *a, const struct request *b)
         return is_same_login(a->login, b->login);
     if (a->rpc.kind == RPC_ADMIN)
         return is_same_admin(a->admin, b->admin);
+    if (a->rpc.kind == RPC_TRANSACTION)
+        return is_same_transaction(a->transaction, b->transaction);
     if (a->rpc.kind == RPC_SETTLE)
         return a->settle.has_id == b->settle.has_id &&
                a->settle.outcome == b->settle.outcome &&
@@ -228,6 +244,22 @@ check_admin(const struct input *m, const struct request *r)
         require(f->settings.count > 0);
 }
 
+/* A client must not be able to choose its credential, create a queue, or publish without an ack. */
+static void
+check_transaction(const struct request *r)
+{
+    const struct transaction *t = r->transaction;
+    require(!transaction_needs_no_login(&r->rpc) && !t->is_plain_publish);
+    require(r->code == 0 ? t->settlement_count > 0 : t->size_bytes == 0);
+    for (uint32_t i = 0; i < t->target_count; i++)
+        require(t->targets[i].name_size > 0 && !t->targets[i].may_create);
+    for (uint32_t i = 0; i < t->send_count; i++) {
+        const struct publish_fields *f = &t->sends[i].publish;
+        require(message_fields_are_valid(&f->fields) && f->producer.seq == 0);
+        check_delivery(f);
+    }
+}
+
 /* Returns true if the client's role may produce this kind of request. */
 static bool
 is_of_role(const struct input *m, enum rpc_kind kind)
@@ -241,7 +273,8 @@ is_of_role(const struct input *m, enum rpc_kind kind)
     if (m->source.role == ROLE_ADMIN)
         return kind == RPC_ADMIN;
     return m->source.type == QUEUE_DISTRIBUTE &&
-           (kind == RPC_SETTLE || kind == RPC_CAPACITY || kind == RPC_LOGOUT);
+           (kind == RPC_SETTLE || kind == RPC_CAPACITY || kind == RPC_LOGOUT ||
+            (kind == RPC_TRANSACTION && m->source.is_extended));
 }
 
 static void
@@ -260,6 +293,8 @@ check_request(const struct input *m, const struct request *r)
         check_login(m, r);
     } else if (r->rpc.kind == RPC_ADMIN) {
         check_admin(m, r);
+    } else if (r->rpc.kind == RPC_TRANSACTION) {
+        check_transaction(r);
     } else if (r->rpc.kind == RPC_CAPACITY && r->code == 0) {
         require((r->capacity >= 1 || m->source.is_extended) &&
                 r->capacity <= LIMIT_CAPACITY);
@@ -287,7 +322,7 @@ check_reply(struct request *r, bool is_failure)
         r->reply.code = r->code;
     else if (is_failure)
         r->reply.code = FAILURE_NO_MESSAGE;
-    r->reply.shape = REPLY_ID;
+    r->reply.shape = r->rpc.kind == RPC_TRANSACTION ? REPLY_STATUS : REPLY_ID;
     reply_format(r, &names, &out);
     require_object(&out);
     bytes_fini(&out);

@@ -87,6 +87,14 @@ struct request *request_parse_subscriber(struct request_parser *p,
                                          bool is_text,
                                          struct slice payload) MUST_USE;
 
+/* Builds a subscriber's "ack and publish" request from p->object, and overwrites p->object.
+ * context and context_code are the results of field_context(). The request has the kind
+ * RPC_TRANSACTION even if it is invalid. Returns NULL if out of memory. */
+struct request *request_parse_transaction(struct request_parser *p,
+                                          const struct request_source *source,
+                                          struct slice context,
+                                          uint16_t context_code) MUST_USE;
+
 /* Implements request_parse() for an administrator. */
 struct request *request_parse_admin(struct request_parser *p,
                                     const struct request_source *source,

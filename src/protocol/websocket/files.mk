@@ -20,6 +20,7 @@ src_protocol_websocket_libwebsocket_a_SOURCES = \
 	src/protocol/websocket/request_login.c \
 	src/protocol/websocket/request_publish.c \
 	src/protocol/websocket/request_subscriber.c \
+	src/protocol/websocket/request_transaction.c \
 	src/protocol/websocket/reserve.h \
 	src/protocol/websocket/send.c \
 	src/protocol/websocket/upgrade.c \

@@ -40,7 +40,7 @@ struct websocket {
     /* The code of the client's close frame, which is echoed after all pending replies.
      * 0 if no close is pending. */
     uint16_t closing_code;
-    /* True for a publisher that has logged in in extended mode. Its messages are limited
+    /* True for a client that has logged in in extended mode. Its messages are limited
      * by LIMIT_EXTENDED_FRAME_BYTES instead of max-ws-msg-len. */
     bool has_extended_limit;
     struct request_source source;

@@ -102,6 +102,10 @@ reason_put(const struct request *request, struct bytes *out)
     case FAILURE_DENIED:
         if (request->rpc.kind == RPC_LOGIN)
             put_denied_role(request->login->role, out);
+        else if (request->rpc.kind == RPC_TRANSACTION)
+            bytes_put_text(out, "Cannot publish: the subscriber must log in with an "
+                                "access key that has the publish permission on the "
+                                "destination. A queue password is not sufficient.");
         break;
     default:
         break;

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "protocol/websocket/put.h"
 #include "protocol/websocket/reason.h"
+#include "rpc/transaction.h"
 
 #include <assert.h>
 #include <string.h>
@@ -64,6 +65,18 @@ put_failure(const struct request *r, struct bytes *out)
     json_escape(out, slice_of(reason.data, reason.size));
     bytes_fini(&reason);
     bytes_put_u8(out, '"');
+    if (r->rpc.kind == RPC_TRANSACTION && r->reply.number != 0)
+        put_number_field(out, ",\"index\":", r->reply.number - 1);
+}
+
+/* Writes the ids of the messages that a transaction has published. */
+static void
+put_ids(const struct transaction *t, struct bytes *out)
+{
+    bytes_put_text(out, ",\"ids\":[");
+    for (uint32_t i = 0; i < t->send_count; i++)
+        put_id_field(out, i == 0 ? "\"" : ",\"", &t->sends[i].id, "\"");
+    bytes_put_u8(out, ']');
 }
 
 static void
@@ -322,6 +335,8 @@ reply_format(const struct request *request,
     switch (reply->shape) {
     case REPLY_STATUS:
         bytes_put_text(out, SUCCESS);
+        if (request->rpc.kind == RPC_TRANSACTION)
+            put_ids(request->transaction, out);
         break;
     case REPLY_ID:
         put_id_field(out, "\"id\":\"", &reply->id, "\"," SUCCESS);

@@ -1,6 +1,6 @@
 /* Manages a network thread's request parser and dispatches each message by the client's
  * role. The requests themselves are parsed in request_login.c, request_publish.c,
- * request_subscriber.c and request_admin.c. */
+ * request_subscriber.c, request_transaction.c and request_admin.c. */
 #include "protocol/websocket/request.h"
 
 #include "base/mem.h"

@@ -1,6 +1,6 @@
 /* Parses the three forms of a publish: a JSON object, plain text and a binary frame
- * (holdfast-protocol(7), PUBLISHING). Also reads the publish fields of a login or an
- * addmsg command.
+ * (holdfast-protocol(7), PUBLISHING). Also reads the publish fields of a login, an
+ * addmsg command or a subscriber's "ack and publish" request.
  *
  * Publishing is the most frequent request, so it takes one pass over the fields and one
  * copy of the body. A JSON body is stored exactly as received, with its escapes. Plain
@@ -390,7 +390,7 @@ publish_read(struct request_parser *p,
              uint16_t *code)
 {
     struct members m = find_members(&p->object);
-    if (m.seq != NULL) /* A login or an addmsg command has no producer. */
+    if (m.seq != NULL) /* A login, an addmsg command or a subscriber has no producer. */
         code_add(code, FAILURE_SEQUENCE);
     return read_fields(p, &m, source, out, code);
 }

@@ -2,7 +2,9 @@
  * SUBSCRIBING).
  *
  * If an object has several of the fields logout, ack and capacity, the first in that
- * order determines the request. */
+ * order determines the request. In extended mode, the fields acks and publish
+ * (request_transaction.c) take precedence over ack. An object with both ack and publish
+ * thus fails, instead of acknowledging a message without publishing. */
 #include "protocol/websocket/fields.h"
 
 static struct request *
@@ -116,6 +118,9 @@ parse_request(struct request_parser *p, const struct request_source *source)
     }
     if ((m = json_find(&p->object, "logout")) != NULL)
         return parse_logout(source, m, context, code);
+    if (source->is_extended && (json_find(&p->object, "acks") != NULL ||
+                                json_find(&p->object, "publish") != NULL))
+        return request_parse_transaction(p, source, context, code);
     if ((m = json_find(&p->object, "ack")) != NULL)
         return parse_settle(p, source, m, context, code);
     if ((m = json_find(&p->object, "capacity")) != NULL)

@@ -43,12 +43,10 @@ static void
 begin_extended_mode(struct stream *s, const struct login_fields *login)
 {
     struct websocket *ws = s->state;
-    if (login->role == ROLE_SUBSCRIBER) {
+    if (login->role == ROLE_SUBSCRIBER)
         s->consumer_timeout_secs = login->settings.consumer_timeout_secs;
-    } else {
-        ws->has_extended_limit = true;
-        s->input_expands = ws->decoder.may_compress;
-    }
+    ws->has_extended_limit = true;
+    s->input_expands = ws->decoder.may_compress;
 }
 
 static void

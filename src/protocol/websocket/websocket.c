@@ -14,12 +14,14 @@
 #include <openssl/crypto.h>
 
 /* Pings prevent proxies and NAT devices from dropping an idle connection. */
-#define PING_IDLE_MS 30000
-#define REPLY_SMALL  128
+#define PING_IDLE_MS   30000
+#define REPLY_SMALL    128
 /* The estimated size of a reply with the settings or with one message's history. */
-#define REPLY_PAGE   4096
+#define REPLY_PAGE     4096
 /* The estimated size of a reply with the statistics of one day. */
-#define REPLY_DAY    65536
+#define REPLY_DAY      65536
+/* The size of a message id in a JSON array, with its quotes and a comma. */
+#define REPLY_ID_BYTES (UUID_TEXT_SIZE + 3)
 
 /* --- Requests --- */
 
@@ -27,6 +29,8 @@
 static uint32_t
 expected_reply(const struct stream *s, const struct request *r)
 {
+    if (r->rpc.kind == RPC_TRANSACTION)
+        return REPLY_SMALL + r->transaction->send_count * REPLY_ID_BYTES;
     if (r->rpc.kind != RPC_ADMIN)
         return REPLY_SMALL;
     switch (r->admin->command) {
@@ -108,6 +112,10 @@ on_request(struct stream *s, const struct ws_event *e)
      * replies that it produces itself. It does not produce the reply to a holdfastctl
      * command (ADMIN_REMOTE), so input pauses until that reply arrives. */
     s->is_busy = request_is_remote(r);
+    if (r->rpc.kind == RPC_TRANSACTION) {
+        stream_send_transaction(s, r, expected_reply(s, r));
+        return;
+    }
     size_t fields_bytes = r->rpc.kind == RPC_ADMIN ? sizeof(*r->admin) : 0;
     stream_send_request(s, r, e->payload.size + fields_bytes, expected_reply(s, r));
 }
