@@ -14,6 +14,7 @@
 #include "client/consumer.h"
 
 #include "base/now.h"
+#include "base/text.h"
 #include "rpc/error.h"
 
 #include <stdio.h>
@@ -477,6 +478,50 @@ send_verdict(struct holdfast_consumer *c, struct unacked *x)
     unacked_set_move(&c->unacked_set, x, UNACKED_SENT);
 }
 
+/* Ends the atomic ack of x, which is the oldest message in its state. `error` is NULL after a success. A
+ * rejected request leaves its messages in flight, so they are retried as after a failed handler. */
+static void
+end_atomic_ack(struct holdfast_consumer *c,
+               struct unacked *x,
+               const struct holdfast_error *error)
+{
+    struct nack_details details = {.has_delay = false};
+    char id[HOLDFAST_ID_SIZE];
+    memcpy(id, x->id, sizeof id);
+    if (error != NULL) {
+        struct slice reason = utf8_prefix(slice_from_text(error->reason), 200);
+        (void)snprintf(details.reason, sizeof details.reason,
+                       "ack and publish failed with code %d: %.*s", error->code,
+                       (int)reason.size, (const char *)reason.data);
+    }
+    unacked_set_end_atomic_ack(&c->unacked_set, x, error != NULL ? &details : NULL);
+    /* FAILURE_DELIVERY_ENDED follows a revocation, or the repetition of a request that has succeeded. */
+    if (error != NULL && error->code != FAILURE_DELIVERY_ENDED)
+        connection_log(&c->connection, HOLDFAST_ERROR, "message %s will be retried: %s",
+                       id, details.reason);
+}
+
+/* Sends the atomic ack of x, which is the oldest SETTLED message. Repeating the request after a resume
+ * is safe: if it has already taken effect, its messages are no longer in flight, and the server
+ * publishes nothing. */
+static void
+send_atomic_ack(struct holdfast_consumer *c, struct unacked *x)
+{
+    struct unacked_set *set = &c->unacked_set;
+    const struct atomic_ack *ack = x->atomic_ack;
+    if (ack->request.size > LIMIT_EXTENDED_FRAME_BYTES) {
+        struct holdfast_error error;
+        (void)client_fail(&error, FAILURE_TRANSACTION_SIZE,
+                          "the request has %zu bytes, but the limit is %u",
+                          ack->request.size, LIMIT_EXTENDED_FRAME_BYTES);
+        end_atomic_ack(c, x, &error);
+        return;
+    }
+    connection_request(&c->connection, slice_of(ack->request.data, ack->request.size));
+    for (size_t i = 0; i < ack->references; i++)
+        unacked_set_move(set, unacked_set_first(set, UNACKED_SETTLED), UNACKED_SENT);
+}
+
 static void
 feed_cb(struct connection *l)
 {
@@ -487,8 +532,10 @@ feed_cb(struct connection *l)
      * with a new message for which the consumer has no free slot. */
     if (c->capacity != wanted_capacity(c))
         send_capacity(c);
-    while (c->unacked_set.count[UNACKED_SETTLED] > 0)
-        send_verdict(c, unacked_set_first(&c->unacked_set, UNACKED_SETTLED));
+    while (c->unacked_set.count[UNACKED_SETTLED] > 0) {
+        struct unacked *x = unacked_set_first(&c->unacked_set, UNACKED_SETTLED);
+        (x->atomic_ack != NULL ? send_atomic_ack : send_verdict)(c, x);
+    }
     /* Messages can arrive until the server has confirmed the capacity of 0. They are
      * returned as unseen first, because a logout would increase the delivery counts of
      * all in-flight messages. */
@@ -505,6 +552,12 @@ handle_reply(struct holdfast_consumer *c, const struct fields *reply)
     int code = connection_read_refusal(reply, &error);
     if (context != NULL && slice_equal(*context, slice_from_text("logout"))) {
         end_consumer(c, HOLDFAST_CANCEL_SHUTDOWN);
+        return true;
+    }
+    struct unacked *oldest = unacked_set_first(&c->unacked_set, UNACKED_SENT);
+    if (context == NULL && oldest != NULL && oldest->atomic_ack != NULL) {
+        c->busy_ms = now_monotonic_ms();
+        end_atomic_ack(c, oldest, code != 0 ? &error : NULL);
         return true;
     }
     size_t expected =

@@ -174,6 +174,7 @@ client_delivery_finish(struct client_delivery *d)
         o->end_span(&d->span, failure, o->context);
     bytes_fini(&d->texts);
     bytes_fini(&d->attributes);
+    bytes_fini(&d->outputs);
     mem_free(d->frame);
     mem_free(d);
 }

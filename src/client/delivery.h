@@ -40,6 +40,8 @@ struct client_delivery {
     uint64_t deadline_ms;      /* The end of the handler timeout, or CLIENT_NEVER. */
     /* The application's verdict, or HOLDFAST_KEEP if it has not given one yet. */
     enum holdfast_verdict verdict;
+    /* The JSON objects from holdfast_publish_on_ack(), separated by commas. */
+    struct bytes outputs;
     bool is_verdict_late; /* True if the message was cancelled before its verdict. */
 };
 

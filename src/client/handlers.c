@@ -6,7 +6,9 @@
  * of the thread that started the consumer, because they run the application's code. */
 #include "base/mem.h"
 #include "base/now.h"
+#include "base/text.h"
 #include "client/consumer.h"
+#include "client/message.h"
 
 #include <string.h>
 #include <sys/param.h>
@@ -41,6 +43,47 @@ settle(struct client_delivery *d, enum holdfast_verdict verdict)
                     &d->details);
 }
 
+/* Prepares the ack of those deliveries that have no verdict yet. If any of them has outputs, they
+ * all get one atomic ack, and the caller must settle them without releasing the lock. The request also
+ * lists the cancelled deliveries, because the outputs may depend on them. The server then rejects it. */
+static void
+join_acks(struct client_delivery *const *deliveries, size_t count)
+{
+    bool has_outputs = false;
+    bool is_in_flight = false;
+    for (size_t i = 0; i < count; i++) {
+        const struct client_delivery *d = deliveries[i];
+        has_outputs |= d->verdict == HOLDFAST_KEEP && d->outputs.size > 0;
+        is_in_flight |= d->verdict == HOLDFAST_KEEP && d->unacked != NULL;
+    }
+    if (!has_outputs || !is_in_flight)
+        return;
+    struct atomic_ack *ack = mem_calloc(1, sizeof *ack);
+    struct json_writer w;
+    json_write_begin(&w, &ack->request);
+    json_object_begin(&w, NULL);
+    json_array_begin(&w, "acks");
+    for (size_t i = 0; i < count; i++) {
+        const struct client_delivery *d = deliveries[i];
+        if (d->verdict != HOLDFAST_KEEP)
+            continue;
+        json_put_string(&w, NULL, d->id);
+        if (d->unacked != NULL) {
+            d->unacked->atomic_ack = ack;
+            ack->references++;
+        }
+    }
+    json_array_end(&w);
+    json_array_begin(&w, "publish");
+    for (size_t i = 0; i < count; i++) {
+        const struct bytes *outputs = &deliveries[i]->outputs;
+        if (deliveries[i]->verdict == HOLDFAST_KEEP && outputs->size > 0)
+            json_put_raw(&w, NULL, slice_of(outputs->data, outputs->size));
+    }
+    json_array_end(&w);
+    json_object_end(&w);
+}
+
 /* Removes d from its list, which lets the consumer accept another message. The caller
  * must then call client_delivery_finish() without the lock. */
 static void
@@ -66,6 +109,8 @@ holdfast_settle(struct holdfast_message *message, enum holdfast_verdict verdict)
         client_unlock(client);
         return HOLDFAST_INVALID;
     }
+    if (verdict == HOLDFAST_ACK)
+        join_acks(&d, 1);
     settle(d, verdict);
     int code = d->is_verdict_late ? HOLDFAST_REVOKED : 0;
     bool is_released = d->call == NULL;
@@ -76,6 +121,68 @@ holdfast_settle(struct holdfast_message *message, enum holdfast_verdict verdict)
     client_unlock(client);
     if (is_released)
         client_delivery_finish(d);
+    return code;
+}
+
+/* --- Outputs --- */
+
+/* Encodes an output and stores it in d. `to` is valid. error must not be NULL. Call it without the lock. */
+static int
+add_output(struct client_delivery *d,
+           const char *to,
+           const struct holdfast_publication *output,
+           struct holdfast_error *error)
+{
+    struct bytes request = {0};
+    int code = message_make_request(output, &request, error);
+    if (code != 0)
+        return code;
+    message_add_destination(&request, to);
+    client_lock(d->client);
+    bool is_settled = d->verdict != HOLDFAST_KEEP;
+    if (!is_settled && d->outputs.size > 0)
+        bytes_put_u8(&d->outputs, ',');
+    if (!is_settled)
+        bytes_put(&d->outputs, request.data, request.size);
+    client_unlock(d->client);
+    bytes_fini(&request);
+    return is_settled
+               ? client_fail(error, HOLDFAST_INVALID,
+                             "cannot add an output: message %s is already settled",
+                             d->id)
+               : 0;
+}
+
+int
+holdfast_publish_on_ack(struct holdfast_message *message,
+                        const char *to,
+                        const struct holdfast_publication *output,
+                        struct holdfast_error *error)
+{
+    struct client_delivery *d = delivery_of_message(message);
+    const struct holdfast_options *o = &d->client->options;
+    struct holdfast_error unused;
+    if (error == NULL)
+        error = &unused;
+    if (o->is_copy)
+        return client_fail(error, HOLDFAST_INVALID,
+                           "cannot add an output: copy mode has no acks");
+    if (to == NULL || to[0] == '\0' || !utf8_is_valid(slice_from_text(to)))
+        return client_fail(error, HOLDFAST_INVALID,
+                           "cannot add an output: `to` must name a queue or topic");
+    struct holdfast_publication m = *output;
+    struct holdfast_span span = {.operation = HOLDFAST_SEND,
+                                 .queue = to,
+                                 .body_size = message_body(&m).size,
+                                 .traceparent = m.traceparent,
+                                 .tracestate = m.tracestate};
+    if (o->begin_span != NULL)
+        o->begin_span(&span, o->context);
+    m.traceparent = span.traceparent;
+    m.tracestate = span.tracestate;
+    int code = add_output(d, to, &m, error);
+    if (o->end_span != NULL)
+        o->end_span(&span, code != 0 ? error->reason : NULL, o->context);
     return code;
 }
 
@@ -164,6 +271,8 @@ static void
 settle_rest(struct handler_thread *t, enum holdfast_verdict verdict)
 {
     const struct nack_details *shared = NULL;
+    if (verdict == HOLDFAST_ACK)
+        join_acks(t->deliveries, t->call.count);
     for (size_t i = 0; i < t->call.count && shared == NULL; i++)
         if (t->deliveries[i]->verdict == HOLDFAST_KEEP && has_details(t->deliveries[i]))
             shared = &t->deliveries[i]->details;

@@ -358,6 +358,18 @@ enum holdfast_verdict holdfast_retry_after(struct holdfast_message *message,
 /* Stores a reason like holdfast_retry(), and returns HOLDFAST_REJECT. */
 enum holdfast_verdict holdfast_reject(struct holdfast_message *message,
                                       const char *reason);
+/* Adds `output` to the messages that are published atomically with the ack of `message`, so that a
+ * pipeline step takes effect exactly once. `to` is the name of a queue, or "topics/NAME". The call
+ * sends nothing. Any other verdict, and a cancellation, discard the outputs. If the server rejects
+ * an output, none is published, and the library logs the error and retries `message`.
+ *
+ * When a batch handler returns HOLDFAST_ACK, the messages that it has not settled and their outputs
+ * form one atomic request. Returns HOLDFAST_TOO_LARGE, or HOLDFAST_INVALID if the output is invalid,
+ * the message is already settled or the client uses copy mode. */
+int holdfast_publish_on_ack(struct holdfast_message *message,
+                            const char *to,
+                            const struct holdfast_publication *output,
+                            struct holdfast_error *error);
 /* Settles a message from any thread, without waiting for the server's confirmation. If
  * the handler has already returned HOLDFAST_KEEP, this call also frees the message.
  * Returns 0, HOLDFAST_REVOKED if the verdict came too late, or HOLDFAST_INVALID if

@@ -153,6 +153,15 @@ message_make_request(const struct holdfast_publication *m,
 }
 
 void
+message_add_destination(struct bytes *request, const char *to)
+{
+    struct json_writer w = {.out = request, .need_comma = true};
+    request->size--; /* Remove the closing brace. */
+    json_put_string(&w, "to", to);
+    json_object_end(&w);
+}
+
+void
 message_add_sequence(struct bytes *request, uint64_t seq, uint64_t replied_seq)
 {
     char members[80];

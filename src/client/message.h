@@ -25,6 +25,9 @@ void message_put(struct json_writer *w, const struct holdfast_publication *m);
 int message_make_request(const struct holdfast_publication *m,
                          struct bytes *out,
                          struct holdfast_error *error);
+/* Adds the JSON member "to", which names the destination of a message in an "ack and publish"
+ * request, to an encoded publish request. `to` must be valid UTF-8. */
+void message_add_destination(struct bytes *request, const char *to);
 /* Adds two JSON members to an encoded publish request. "producerseq" is the sequence
  * number seq. "producerack" is replied_seq, the sequence number up to which the client
  * has received all replies. */

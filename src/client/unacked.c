@@ -41,10 +41,22 @@ unacked_new(const struct fields *frame, uint64_t now_ms)
 }
 
 static void
+put_atomic_ack(struct unacked *x)
+{
+    if (x->atomic_ack != NULL && --x->atomic_ack->references == 0) {
+        bytes_fini(&x->atomic_ack->request);
+        mem_free(x->atomic_ack);
+    }
+    x->atomic_ack = NULL;
+}
+
+static void
 unacked_free(struct unacked *x)
 {
-    if (x != NULL)
-        mem_free(x->frame);
+    if (x == NULL)
+        return;
+    put_atomic_ack(x);
+    mem_free(x->frame);
     mem_free(x);
 }
 
@@ -183,6 +195,26 @@ unacked_set_handle_reply(struct unacked_set *h, int code)
     unacked_set_forget(h, x);
     if (is_new)
         insert(h, again);
+}
+
+void
+unacked_set_end_atomic_ack(struct unacked_set *h,
+                           struct unacked *x,
+                           const struct nack_details *failure)
+{
+    enum unacked_state state = x->state;
+    for (size_t left = x->atomic_ack->references; left > 0; left--) {
+        x = unacked_set_first(h, state);
+        assert(x != NULL && x->atomic_ack != NULL);
+        if (failure == NULL) {
+            unacked_set_forget(h, x);
+            continue;
+        }
+        put_atomic_ack(x);
+        x->verdict = VERDICT_RETRY;
+        x->details = *failure;
+        unacked_set_move(h, x, UNACKED_SETTLED);
+    }
 }
 
 void

@@ -41,6 +41,13 @@ struct nack_details {
     uint32_t delay_secs;
 };
 
+/* A request that acknowledges messages and publishes their outputs atomically. It replaces the acks
+ * of those messages, which are adjacent in the lists SETTLED and SENT and change their state together. */
+struct atomic_ack {
+    size_t references; /* The number of messages that point to this struct. */
+    struct bytes request;
+};
+
 struct unacked {
     struct list_node in_state;
     /* The node in the tree of messages by id. It is not in that tree if the message has
@@ -56,6 +63,8 @@ struct unacked {
     struct client_delivery *delivery; /* Set only in state HANDLING. */
     enum unacked_verdict verdict;
     struct nack_details details;
+    struct atomic_ack
+        *atomic_ack; /* NULL unless that request carries the message's ack. */
     /* Another delivery of this message that arrived in state SENT, or NULL. */
     struct unacked *again;
 };
@@ -95,6 +104,12 @@ void unacked_set_forget_all(struct unacked_set *h, enum unacked_state state);
 /* Handles the server's reply to the oldest verdict that was
  * sent. `code` is the reply's error code, or 0. A message in state SENT must exist. */
 void unacked_set_handle_reply(struct unacked_set *h, int code);
+/* Applies the outcome of the atomic ack of x to all of its messages. x must be the oldest message in
+ * its state. After a success, `failure` is NULL and the messages are freed. Otherwise they become
+ * SETTLED with a retry that has these details. */
+void unacked_set_end_atomic_ack(struct unacked_set *h,
+                                struct unacked *x,
+                                const struct nack_details *failure);
 /* Moves all SENT messages to the front of the SETTLED list after the connection was
  * lost. */
 void unacked_set_requeue_sent(struct unacked_set *h);

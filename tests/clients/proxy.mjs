@@ -47,7 +47,7 @@ function forward(from, to, mayPass) {
 function kindOf(request) {
   if ("username" in request) return "role" in request ? "login" : "control";
   if ("cmd" in request) return "command";
-  return "body" in request ? "publish" : ["ack", "logout", "capacity"].find((field) => field in request);
+  return "body" in request ? "publish" : ["ack", "acks", "logout", "capacity"].find((field) => field in request);
 }
 
 /** A driver's connection to the proxy, paired with the proxy's connection to the node. */
@@ -86,7 +86,7 @@ class ProxiedConnection {
   #fromDriver({ bytes, json }) {
     const { events, distinct, trap } = this.proxy;
     const kind = kindOf(json);
-    const identity = json.body ?? json.id ?? events.length;
+    const identity = json.body ?? json.id ?? json.acks?.[0] ?? events.length;
     const seen = (distinct[kind] ??= new Set());
     events.push({ ...json, event: kind, repeated: seen.has(identity), password: undefined });
     seen.add(identity);

@@ -158,6 +158,11 @@ export class ScenarioRun {
     await this.shared.ctl("msg", "purge", "--all", "--queue", this.queueName, "--yes");
   }
 
+  async deleteFirst() {
+    const [{ id }] = this.#events("consumer", { event: "message" });
+    await this.shared.ctl("msg", "delete", id, "--queue", this.queueName, "--yes");
+  }
+
   // --- Checks ---
 
   async await(source, count, pattern) {
@@ -193,9 +198,9 @@ export class ScenarioRun {
     assert.ok(matches(settings, pattern), JSON.stringify(settings));
   }
 
-  async queue(counters) {
+  async queue(counters, name = this.queueName) {
     const isMet = async () => {
-      const { settings, ...shown } = await this.shared.ctl("queue", "show", this.queueName);
+      const { settings, ...shown } = await this.shared.ctl("queue", "show", name);
       assert.ok(matches(shown, counters), JSON.stringify(shown));
       return true;
     };
@@ -239,6 +244,17 @@ export class ScenarioRun {
       "not stored in the order of publishing",
     );
     assert.ok(lost > 0 || handled.length === stored.size, `handled twice within one session: ${counts}`);
+  }
+
+  /** The driver's option `forward` gives each output the id of its input as the message key. */
+  forwardedOnce() {
+    const inputs = this.#events("publisher", { event: "published" }).map(({ n, id }) => `${id} ${this.bodies[n]}`);
+    const outputs = new Map(this.#events("consumer", { event: "message" }).map(({ id, key, body }) => [id, `${key} ${body}`]));
+    const repeated = this.#events("proxy", { event: "acks", repeated: true }).length;
+    const ended = this.#events("proxy", { event: "reply", to: "acks", code: 617 }).length;
+    this.notes.push(`${inputs.length} inputs, ${outputs.size} outputs; repeated ${repeated} requests, ${ended} failed with 617`);
+    assert.equal(inputs.length, this.bodies.length);
+    assert.deepEqual([...outputs.values()].sort(), inputs.sort());
   }
 
   // --- Helpers ---

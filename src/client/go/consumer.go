@@ -198,12 +198,22 @@ func (c *consumer) runCall(call *call) {
 			c.session.Lock()
 			defer c.session.Unlock()
 			c.checkTimeout(call)
-			return c.settle(d, how)
+			return c.decide([]*delivery{d}, how)
+		}, func(request []byte) bool {
+			c.session.Lock()
+			defer c.session.Unlock()
+			if !d.isDecided {
+				d.outputs = append(d.outputs, request)
+			}
+			return !d.isDecided
 		})
 	}
 	ctx, endSpan := call.ctx, func(error) {}
 	if c.config.Tracer != nil {
 		ctx, endSpan = c.config.Tracer.StartProcess(ctx, messages, c.isBatch)
+	}
+	for _, m := range messages {
+		m.ctx = ctx
 	}
 	err := errors.New("the handler called runtime.Goexit")
 	defer func() {
@@ -216,7 +226,7 @@ func (c *consumer) runCall(call *call) {
 		defer c.session.Unlock()
 		c.checkTimeout(call)
 		if err != nil || !c.options.ManualAck {
-			c.settleAll(call, how)
+			c.decide(call.deliveries, how)
 		}
 		call.hasReturned = true
 		c.releaseIfFinished(call)
@@ -271,6 +281,23 @@ func (c *consumer) abandonCalls(cause error) {
 	}
 	clear(c.calls)
 	c.closeIfDrained()
+}
+
+// decide applies the application's settlement to those deliveries for which it has not chosen one before. It returns
+// false if that settles nothing.
+//
+// An ack with outputs also lists the revoked deliveries, because the outputs may depend on them. The server then
+// rejects the whole request.
+func (c *consumer) decide(deliveries []*delivery, how settlement) (hasSettled bool) {
+	undecided := slices.DeleteFunc(slices.Clone(deliveries), func(d *delivery) bool { return d.isDecided })
+	if how.Ack == 1 {
+		how = ackAll(undecided)
+	}
+	for _, d := range undecided {
+		d.isDecided = true
+		hasSettled = c.settle(d, how) || hasSettled
+	}
+	return hasSettled
 }
 
 func (c *consumer) settleAll(call *call, how settlement) {

@@ -30,6 +30,8 @@ const (
 	codeOutcomeForgotten   = 219
 	codeNotInFlight        = 301
 	codeCannotBeDeadLetter = 305
+	codeTransactionSize    = 616
+	codeDeliveryEnded      = 617
 	codeClientLimit        = 620
 )
 

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"strings"
@@ -39,15 +40,18 @@ type Message struct {
 	DeadAt         time.Time
 
 	settle func(settlement) bool
+	// addOutput stores a publish request for the ack. It returns false if the application has settled the message.
+	addOutput func(request []byte) bool
+	ctx       context.Context // the handler's context, for tracing
 }
 
-func newMessage(queue string, f *frame, settle func(settlement) bool) *Message {
+func newMessage(queue string, f *frame, settle func(settlement) bool, addOutput func([]byte) bool) *Message {
 	m := &Message{
 		ID: f.ID, Queue: queue, Binary: f.Type == typeBinary, Key: f.PublisherKey, Attributes: f.Attributes,
 		Deliveries: f.Deliveries, ReceivedAt: time.Unix(f.RecDat, 0),
 		SequenceNumber: f.SequenceNumber, Kind: f.Kind, Subject: f.Topic, AcceptedAt: timeOf(f.AcceptedAt),
 		Replayed: f.Replayed, DeadDeliveries: f.DeadDeliveries, DeadReason: f.DeadReason, DeadAt: timeOf(f.DeadAt),
-		settle: settle,
+		settle: settle, addOutput: addOutput,
 	}
 	if m.Binary {
 		m.Body, _ = base64.StdEncoding.DecodeString(*f.Body) // The server stores only valid base64.
@@ -70,6 +74,31 @@ func (m *Message) JSON(value any) error {
 		return errorf(CodeInvalid, "cannot decode the body: %w", err)
 	}
 	return nil
+}
+
+// A Target is a [*Queue] or a [*Topic].
+type Target interface{ destination() Destination }
+
+func (d Destination) destination() Destination { return d }
+
+// PublishOnAck adds a message that is published atomically with the ack of m, so that a pipeline step takes effect
+// exactly once. The call sends nothing. If m is retried, rejected or revoked, the added messages are discarded. If the
+// server rejects one of them, none is published, and the library logs the error and retries m.
+//
+// When a [BatchHandler] returns nil, the messages that it has not settled and their added messages form one atomic
+// request. PublishOnAck returns [ErrInvalid] if the application has already settled m.
+func (m *Message) PublishOnAck(to Target, body []byte, options PublishOptions) (err error) {
+	d := to.destination()
+	if err := d.target.check(); err != nil || m.addOutput == nil {
+		return err
+	}
+	endSpan := d.startSend(m.ctx, &options)
+	defer func() { endSpan("", err) }()
+	request, err := encodePublish(d.target.address(), body, options)
+	if err == nil && !m.addOutput(request) {
+		return errorf(CodeInvalid, "PublishOnAck was called after message %s had been settled", m.ID)
+	}
+	return err
 }
 
 // Ack acknowledges the message.
@@ -102,6 +131,29 @@ type settlement struct {
 	Unseen  bool   `json:"unseen,omitempty"`
 	Requeue bool   `json:"requeue,omitempty"`
 	Reason  string `json:"reason,omitempty"`
+
+	transaction *transaction // if set, its request is sent instead of this ack
+}
+
+// A transaction acknowledges its deliveries and publishes their outputs atomically.
+type transaction struct {
+	deliveries []*delivery
+	request    []byte
+	sentOn     *connection
+}
+
+// ackAll returns the settlement that the deliveries share. Without outputs, it is an ordinary ack.
+func ackAll(deliveries []*delivery) settlement {
+	var ids []string
+	var outputs []json.RawMessage
+	for _, d := range deliveries {
+		ids, outputs = append(ids, d.frame.ID), append(outputs, d.outputs...)
+	}
+	if len(outputs) == 0 {
+		return ack
+	}
+	request := encode(fields{"acks": ids, "publish": outputs})
+	return settlement{Ack: 1, transaction: &transaction{deliveries: deliveries, request: request}}
 }
 
 var (

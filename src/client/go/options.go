@@ -65,6 +65,7 @@ type Event struct {
 // A Tracer creates spans and carries their context in message attributes.
 type Tracer interface {
 	// StartSend is called before a publish, and may add to attributes. The library calls end with the result.
+	// For [Message.PublishOnAck], it calls end at once and without an id.
 	StartSend(ctx context.Context, destination string, attributes map[string]string) (end func(id string, err error))
 	// StartProcess is called before a handler, and returns the handler's context. The library calls end with the
 	// handler's result.

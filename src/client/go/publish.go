@@ -112,13 +112,7 @@ func (d Destination) PublishMany(ctx context.Context, messages []Outgoing) (resu
 // [Options.MaxPending] messages are unconfirmed. The caller may reuse body as soon as the call returns.
 func (d Destination) PublishAsync(ctx context.Context, body []byte, options PublishOptions) <-chan Result {
 	results := make(chan Result, 1)
-	endSpan := func(string, error) {}
-	if tracer := d.client.config.Tracer; tracer != nil {
-		attributes := map[string]string{}
-		maps.Copy(attributes, options.Attributes)
-		options.Attributes = attributes
-		endSpan = tracer.StartSend(ctx, d.Name(), attributes)
-	}
+	endSpan := d.startSend(ctx, &options)
 	report := func(result Result) {
 		endSpan(result.ID, result.Err)
 		results <- result
@@ -129,12 +123,24 @@ func (d Destination) PublishAsync(ctx context.Context, body []byte, options Publ
 	return results
 }
 
+// startSend starts the span of a publish, and adds its context to a copy of the attributes in options.
+func (d Destination) startSend(ctx context.Context, options *PublishOptions) (end func(id string, err error)) {
+	tracer := d.client.config.Tracer
+	if tracer == nil {
+		return func(string, error) {}
+	}
+	attributes := map[string]string{}
+	maps.Copy(attributes, options.Attributes)
+	options.Attributes = attributes
+	return tracer.StartSend(ctx, d.Name(), attributes)
+}
+
 // submit either returns an error or arranges for one call of report.
 func (d Destination) submit(ctx context.Context, body []byte, options PublishOptions, report func(Result)) error {
 	if err := d.target.check(); err != nil {
 		return err
 	}
-	text, err := encodePublish(body, options)
+	text, err := encodePublish("", body, options)
 	if err != nil {
 		return err
 	}
@@ -149,7 +155,8 @@ func (d Destination) submit(ctx context.Context, body []byte, options PublishOpt
 	return nil
 }
 
-func encodePublish(body []byte, options PublishOptions) ([]byte, error) {
+// encodePublish returns a publish request. to is the destination of an output, and is empty for a publisher.
+func encodePublish(to string, body []byte, options PublishOptions) ([]byte, error) {
 	size := len(body)
 	for name, value := range options.Attributes {
 		size += len(name) + len(value)
@@ -158,6 +165,7 @@ func encodePublish(body []byte, options PublishOptions) ([]byte, error) {
 		return nil, errorf(CodeTooLarge, "the message has %d bytes, but the limit is %d", size, maxMessageBytes)
 	}
 	request := struct {
+		To         string            `json:"to,omitempty"`
 		Body       string            `json:"body"`
 		Type       int               `json:"type"`
 		Key        string            `json:"publisherkey,omitempty"`
@@ -171,7 +179,7 @@ func encodePublish(body []byte, options PublishOptions) ([]byte, error) {
 		Subject    string            `json:"topic,omitempty"`
 	}{
 		Key: options.Key, Attributes: options.Attributes, TTL: wholeSeconds(options.TTL), Priority: options.Priority,
-		DedupID: options.DedupID, Kind: options.Kind, Subject: options.Subject,
+		DedupID: options.DedupID, Kind: options.Kind, Subject: options.Subject, To: to,
 	}
 	if options.Binary || !utf8.Valid(body) {
 		request.Body, request.Type = base64.StdEncoding.EncodeToString(body), typeBinary

@@ -44,6 +44,14 @@ func (t target) path() string {
 	return "/" + url.PathEscape(t.name)
 }
 
+// address returns the name by which a request refers to the queue or topic.
+func (t target) address() string {
+	if t.kind == "topic" {
+		return "topics/" + t.name
+	}
+	return t.name
+}
+
 // check rejects an empty name, for which the server would select its default queue.
 func (t target) check() error {
 	if t.name == "" {

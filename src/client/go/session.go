@@ -2,6 +2,8 @@ package holdfast
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"math"
 	"sync"
 	"time"
@@ -10,6 +12,7 @@ import (
 const (
 	resumeTimeout   = 5 * time.Second
 	maxPingInterval = 30 * time.Second
+	maxRequestBytes = 6<<20 + 64<<10 // The server closes the connection at a longer request.
 )
 
 // A delivery is a message in flight. It stays in flight until the server confirms its settlement or revokes it.
@@ -19,6 +22,9 @@ type delivery struct {
 	settlement *settlement // nil until the delivery is settled
 	duplicate  *frame      // a delivery of the same message that arrived after the settlement was sent
 	call       *call       // set while a handler is responsible for the delivery
+
+	outputs   []json.RawMessage // the messages that are published with the ack
+	isDecided bool              // the application has chosen a settlement, even if it came too late
 }
 
 // isNewAttempt reports whether f is a redelivery that the nack of d has caused. Otherwise the server has only resent d
@@ -214,6 +220,25 @@ func (s *session) onSettled(conn *connection, d *delivery, reply *frame) {
 	}
 }
 
+// onTransactionReply handles the reply to an "ack and publish" request. A rejected request leaves its messages in
+// flight, so they are retried as after a failed handler.
+func (s *session) onTransactionReply(t *transaction, reply *frame) {
+	// codeDeliveryEnded follows a revocation, or the repetition of a request that has succeeded.
+	if reply.Code != 0 && reply.Code != codeDeliveryEnded {
+		s.config.log().Error("holdfast: ack and publish failed, so the message will be retried",
+			"queue", s.queue, "id", t.deliveries[0].frame.ID, "error", reply.err())
+	}
+	for _, d := range t.deliveries {
+		switch {
+		case s.inFlight[d.frame.ID] != d || d.settlement == nil || d.settlement.transaction != t:
+		case reply.Code == 0:
+			delete(s.inFlight, d.frame.ID)
+		default:
+			s.settle(d, retry(fmt.Sprintf("ack and publish failed with code %d: %s", reply.Code, reply.Reason)))
+		}
+	}
+}
+
 // abandon gives up the saved session. The server delivers its messages again, possibly to another consumer.
 func (s *session) abandon() {
 	err := errorf(CodeRevoked, "the session was lost")
@@ -267,7 +292,7 @@ func (s *session) flush() {
 
 func (s *session) sendCapacity(capacity int, onReply func(*frame)) {
 	s.offered = capacity
-	s.requestBeforeLogout(fields{"capacity": capacity}, onReply)
+	s.requestBeforeLogout(encode(fields{"capacity": capacity}), onReply)
 }
 
 func (s *session) sendSettlement(d *delivery) {
@@ -275,20 +300,40 @@ func (s *session) sendSettlement(d *delivery) {
 		return
 	}
 	d.duplicate = nil
+	if t := d.settlement.transaction; t != nil {
+		s.sendTransaction(t)
+		return
+	}
 	conn := s.conn
 	onReply := func(reply *frame) { s.onSettled(conn, d, reply) }
 	// A message of durability 0 cannot become a dead letter, so its rejection fails and is replaced by an ack.
 	if d.settlement.isRejection() {
-		s.requestBeforeLogout(d.settlement, onReply)
+		s.requestBeforeLogout(encode(d.settlement), onReply)
 	} else {
 		conn.request(encode(d.settlement), onReply)
 	}
 }
 
+// sendTransaction sends the request at most once on each connection. Repeating it after a resume is safe: if it has
+// already taken effect, its messages are no longer in flight, and the server publishes nothing.
+func (s *session) sendTransaction(t *transaction) {
+	if t.sentOn == s.conn {
+		return
+	}
+	t.sentOn = s.conn
+	if len(t.request) <= maxRequestBytes {
+		s.requestBeforeLogout(t.request, func(reply *frame) { s.onTransactionReply(t, reply) })
+		return
+	}
+	reason := fmt.Sprintf("the request has %d bytes, but the limit is %d", len(t.request), maxRequestBytes)
+	// The failure changes the settlements, so it waits until the flush has visited all deliveries of the request.
+	s.after(0, func() { s.onTransactionReply(t, &frame{Code: codeTransactionSize, Reason: reason}) })
+}
+
 // requestBeforeLogout sends a request whose reply must arrive before the logout is sent.
-func (s *session) requestBeforeLogout(request any, onReply func(*frame)) {
+func (s *session) requestBeforeLogout(request []byte, onReply func(*frame)) {
 	s.repliesBeforeLogout++
-	s.conn.request(encode(request), func(reply *frame) {
+	s.conn.request(request, func(reply *frame) {
 		s.repliesBeforeLogout--
 		onReply(reply)
 		s.update()

@@ -128,9 +128,7 @@ export class Consumer {
     const { handler, timeout, manualAck, isBatch } = this.#options;
     const call = new Call(deliveries);
     const { signal } = call.controller;
-    const messages = deliveries.map(
-      (delivery) => new Message(this.#queue, delivery.frame, signal, (how) => this.#settle(delivery, how)),
-    );
+    const messages = deliveries.map((delivery) => this.#messageFor(delivery, signal));
     this.#calls.add(call);
     for (const delivery of deliveries) this.#callOf.set(delivery, call);
     call.timer = after(timeout, () => this.#onTimeout(call));
@@ -139,7 +137,7 @@ export class Consumer {
       await null; // The handler starts after the session has processed the frame, so that it can call the library.
       const invoke = () => (isBatch ? handler(messages, signal) : handler(messages[0]));
       await this.#config.telemetry.process(this.#queue, messages, isBatch, invoke);
-      if (!manualAck) this.#settleAll(call, Settlement.ACK);
+      if (!manualAck) this.#decide(deliveries, Settlement.ACK);
     } catch (error) {
       this.#onFailure(call, error);
     }
@@ -147,7 +145,29 @@ export class Consumer {
     this.#releaseIfFinished(call);
   }
 
+  #messageFor(delivery, signal) {
+    const addOutput = (request) => {
+      check(!delivery.isDecided, `publishOnAck() was called after message ${delivery.frame.id} had been settled`);
+      delivery.outputs.push(JSON.stringify(this.#config.telemetry.withContext(request)));
+    };
+    return new Message(this.#queue, delivery.frame, signal, (how) => this.#decide([delivery], how), addOutput);
+  }
+
   // --- Ending calls ---
+
+  /**
+   * Applies the application's settlement to those deliveries for which it has not chosen one before. Returns false if
+   * that settles nothing.
+   *
+   * An ack with outputs also lists the revoked deliveries, because the outputs may depend on them. The server then
+   * rejects the whole request.
+   */
+  #decide(deliveries, how) {
+    const undecided = deliveries.filter(({ isDecided }) => !isDecided);
+    const settlement = how === Settlement.ACK ? Settlement.ackAll(undecided) : how;
+    for (const delivery of undecided) delivery.isDecided = true;
+    return undecided.filter((delivery) => this.#settle(delivery, settlement)).length > 0;
+  }
 
   #onFailure(call, error) {
     if (error instanceof Retry) return this.#settleAll(call, Settlement.retry(error.message, error.after));

@@ -256,6 +256,15 @@ export interface Message<T = any> {
   text(): string;
   /** Parses the body as JSON. Throws a SyntaxError if it is not JSON. */
   json(): T;
+  /**
+   * Adds a message that is published atomically with this message's ack, so that a pipeline step takes effect exactly
+   * once. The call sends nothing. If this message is retried, rejected or revoked, the added messages are discarded. If
+   * the server rejects one of them, none is published, and the library logs the error and retries this message.
+   *
+   * When a batch handler returns, the messages that it has not settled and their added messages form one atomic
+   * request. Throws INVALID if the application has already settled this message.
+   */
+  publishOnAck<U>(destination: Topic<U>, body: Body<U>, options?: Omit<PublishOptions, "signal">): void;
   /** Acknowledges the message. Like retry() and reject(), returns false if it is already settled or revoked. */
   ack(): boolean;
   /** Requests a new delivery, after `after` seconds or else after the queue's backoff. */

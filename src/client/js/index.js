@@ -4,7 +4,7 @@ import { after } from "./connection.js";
 import { Consumer, readConsumeOptions } from "./consumer.js";
 import { declare, runCommand } from "./control.js";
 import { Code, HoldfastError, check } from "./errors.js";
-import { encodeMessage } from "./message.js";
+import { addresses, encodeMessage } from "./message.js";
 import { readOptions } from "./options.js";
 import { Publisher } from "./publisher.js";
 
@@ -144,6 +144,7 @@ class Destination {
     check(typeof name === "string" && /[^.]/.test(name), `"${name}" is not a valid name for a ${kind}`);
     this.#connections = connections;
     this.#target = { kind, name };
+    addresses.set(this, kind === "topic" ? `topics/${name}` : name);
   }
 
   get name() {

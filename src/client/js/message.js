@@ -62,6 +62,16 @@ function encodeReason(text) {
 /** The fields of the requests that settle a message. */
 export const Settlement = {
   ACK: { ack: 1 },
+  /**
+   * Acknowledges the deliveries and publishes their outputs atomically. The deliveries share the result, and the session
+   * sends its `request` once for all of them. Without outputs, the result is an ordinary ack.
+   */
+  ackAll(deliveries) {
+    const outputs = deliveries.flatMap((delivery) => delivery.outputs);
+    if (outputs.length === 0) return Settlement.ACK;
+    const acks = JSON.stringify(deliveries.map(({ frame }) => frame.id));
+    return { ack: 1, deliveries, request: `{"acks":${acks},"publish":[${outputs.join(",")}]}` };
+  },
   /** Requeues a message that no handler has started. This does not count as a delivery. */
   UNSEEN: { ack: 0, unseen: true },
   /** Requeues a message whose handler was interrupted by a shutdown. This does not count as a failure. */
@@ -72,16 +82,24 @@ export const Settlement = {
   isRejection: ({ ack, retry, unseen, requeue }) => ack === 0 && retry === undefined && !unseen && !requeue,
 };
 
+/** Maps the handle of each queue and topic to the name by which a request addresses it. */
+export const addresses = new WeakMap();
+
 const dateOf = (ms) => (ms === undefined ? undefined : new Date(ms));
 
 export class Message {
   #signal;
   #settle;
+  #addOutput;
 
-  /** `settle` takes a Settlement, and returns false if the message was already settled or revoked. */
-  constructor(queue, frame, signal, settle) {
+  /**
+   * `settle` takes a Settlement, and returns false if the message was already settled or revoked. `addOutput` takes a
+   * publish request that is sent with the message's ack.
+   */
+  constructor(queue, frame, signal, settle, addOutput) {
     this.#signal = signal;
     this.#settle = settle;
+    this.#addOutput = addOutput;
     this.queue = queue;
     this.id = frame.id;
     this.body = frame.type === BINARY ? Buffer.from(frame.body, "base64") : frame.body;
@@ -110,6 +128,12 @@ export class Message {
 
   json() {
     return JSON.parse(this.text());
+  }
+
+  publishOnAck(destination, body, options = {}) {
+    const to = addresses.get(destination);
+    check(to !== undefined, "the first argument of publishOnAck() must be a handle, such as client.queue(name)");
+    this.#addOutput({ to, ...encodeMessage(body, options) });
   }
 
   ack() {

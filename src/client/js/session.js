@@ -11,6 +11,9 @@ import { Settlement } from "./message.js";
 
 const NOT_IN_FLIGHT = 301;
 const CANNOT_BE_DEAD_LETTER = 305;
+const TRANSACTION_TOO_LARGE = 616;
+const DELIVERY_ENDED = 617;
+const MAX_REQUEST_BYTES = 6 * 1024 * 1024 + 64 * 1024; // The server closes the connection at a longer request.
 const RESUME_TIMEOUT_MS = 5000;
 const MAX_PING_INTERVAL_SECS = 30;
 
@@ -26,7 +29,10 @@ export class Session {
   #reconnector;
   #connection; // This is set from the login until the logout or the disconnection.
   #saved; // The session that the next login resumes: { id, hasReceived, refusedAt }.
-  #inFlight = new Map(); // Maps message ids to deliveries: { frame, deliveries, settlement, duplicate }.
+  // Maps message ids to deliveries: { frame, deliveries, settlement, duplicate, outputs, isDecided }. `outputs` has the
+  // JSON texts of the messages that are published with the ack. `isDecided` is true when the application has chosen a
+  // settlement, even if it came too late.
+  #inFlight = new Map();
   #unsent = []; // The deliveries whose settlements the next flush sends.
   #capacity; // The capacity that was last sent to the server.
   #maxCapacity = Infinity;
@@ -129,7 +135,7 @@ export class Session {
       known.deliveries = frame.deliveries;
       return;
     }
-    const delivery = { frame, deliveries: frame.deliveries };
+    const delivery = { frame, deliveries: frame.deliveries, outputs: [], isDecided: false };
     this.#inFlight.set(frame.id, delivery);
     this.#owner.onDelivery(delivery);
   }
@@ -157,6 +163,18 @@ export class Session {
     // NOT_IN_FLIGHT means that the settlement had no effect. A delivery that arrived while the settlement was pending
     // is then a new attempt, and needs a handler.
     if (reply.code === NOT_IN_FLIGHT && delivery.duplicate) this.#onDelivery(delivery.duplicate);
+  }
+
+  /** A rejected "ack and publish" leaves its messages in flight, so they are retried as after a failed handler. */
+  #onTransactionReply(settlement, reply) {
+    const deliveries = settlement.deliveries.filter((delivery) => delivery.settlement === settlement);
+    if (!reply.code) return deliveries.forEach((delivery) => this.#onSettled(delivery, reply));
+    const reason = `ack and publish failed with code ${reply.code}: ${reply.reason}`;
+    // DELIVERY_ENDED follows a revocation, or the repetition of a request that has succeeded.
+    if (reply.code !== DELIVERY_ENDED) {
+      this.#config.log("error", `queue "${this.#queue}": message ${deliveries[0].frame.id} will be retried: ${reason}`);
+    }
+    for (const delivery of deliveries) this.settle(delivery, Settlement.retry(reason));
   }
 
   /** Gives up the saved session. The server delivers its messages again, possibly to another consumer. */
@@ -201,24 +219,41 @@ export class Session {
 
   #sendCapacity(capacity, onReply = () => {}) {
     this.#capacity = capacity;
-    this.#requestBeforeLogout({ capacity }, onReply);
+    this.#requestBeforeLogout(JSON.stringify({ capacity }), onReply);
   }
 
   #sendSettlement(delivery) {
     const { frame, settlement } = delivery;
     if (this.#inFlight.get(frame.id) !== delivery) return;
     delivery.duplicate = undefined;
-    const request = { id: frame.id, ...settlement };
+    if (settlement.request) return this.#sendTransaction(settlement);
+    const request = JSON.stringify({ id: frame.id, ...settlement });
     const onReply = (reply) => this.#onSettled(delivery, reply);
     // A message of durability 0 cannot become a dead letter, so its rejection fails and is replaced by an ack.
     if (Settlement.isRejection(settlement)) this.#requestBeforeLogout(request, onReply);
-    else this.#connection.request(JSON.stringify(request), onReply);
+    else this.#connection.request(request, onReply);
+  }
+
+  /**
+   * Sends the request of Settlement.ackAll(), at most once on each connection. Repeating it after a resume is safe: if
+   * it has already taken effect, its messages are no longer in flight, and the server publishes nothing.
+   */
+  #sendTransaction(settlement) {
+    if (settlement.sentOn === this.#connection) return;
+    settlement.sentOn = this.#connection;
+    const size = Buffer.byteLength(settlement.request);
+    if (size <= MAX_REQUEST_BYTES) {
+      return this.#requestBeforeLogout(settlement.request, (reply) => this.#onTransactionReply(settlement, reply));
+    }
+    const reason = `the request has ${size} bytes, but the limit is ${MAX_REQUEST_BYTES}`;
+    // The failure changes the settlements, so it waits until the flush has visited all deliveries of the request.
+    process.nextTick(() => this.#onTransactionReply(settlement, { code: TRANSACTION_TOO_LARGE, reason }));
   }
 
   /** Sends a request whose reply must arrive before the logout is sent. */
-  #requestBeforeLogout(request, onReply) {
+  #requestBeforeLogout(text, onReply) {
     this.#repliesBeforeLogout++;
-    this.#connection.request(JSON.stringify(request), (reply) => {
+    this.#connection.request(text, (reply) => {
       this.#repliesBeforeLogout--;
       onReply(reply);
       this.update();

@@ -4,6 +4,7 @@ import { HoldfastError, describe, typeOf } from "./errors.js";
 
 const UNTRACED = {
   send: (destination, request, action) => action(request),
+  withContext: (request) => request,
   process: (destination, messages, isBatch, action) => action(),
 };
 
@@ -24,19 +25,24 @@ class Tracing {
 
   /** Adds the trace context to the attributes of the publish request, and calls the action with that request. */
   send(destination, request, action) {
-    const { context, propagation, SpanKind } = this.#api;
+    const { context, SpanKind } = this.#api;
     // If the message already has a trace context, that context is not replaced, so an outbox relay can continue the
     // original trace.
     const links = this.#linksTo(request.attributes);
     const options = { kind: SpanKind.PRODUCER, links, attributes: {} };
     return this.#inSpan("send", destination, options, context.active(), async (span, spanContext) => {
-      const injected = {};
-      if (links.length === 0) propagation.inject(spanContext, injected);
-      const attributes = Object.keys(injected).length > 0 ? { ...request.attributes, ...injected } : request.attributes;
-      const id = await action({ ...request, attributes });
+      const id = await action(this.withContext(request, spanContext));
       span.setAttribute("messaging.message.id", id);
       return id;
     });
+  }
+
+  /** Returns the publish request with the trace context in its attributes, unless it already has a context. */
+  withContext(request, context = this.#api.context.active()) {
+    const injected = {};
+    if (this.#linksTo(request.attributes).length === 0) this.#api.propagation.inject(context, injected);
+    if (Object.keys(injected).length === 0) return request;
+    return { ...request, attributes: { ...request.attributes, ...injected } };
   }
 
   /**

@@ -294,6 +294,25 @@ emit_message(const struct holdfast_message *m)
     event_print(&e);
 }
 
+/* Adds the outputs that the options request, and prints the message. */
+static void
+receive(struct holdfast_message *m)
+{
+    char topic[300];
+    struct holdfast_publication output = {
+        .body = m->body, .size = m->size, .key = m->id};
+    if (option("forward") != NULL &&
+        holdfast_publish_on_ack(m, option("forward"), &output, NULL) != 0)
+        abort();
+    if (option("announce") != NULL) {
+        (void)snprintf(topic, sizeof topic, "topics/%s", option("announce"));
+        output.key = NULL;
+        if (holdfast_publish_on_ack(m, topic, &output, NULL) != 0)
+            abort();
+    }
+    emit_message(m);
+}
+
 static bool
 begins_with(const struct holdfast_message *m, const char *word)
 {
@@ -333,7 +352,7 @@ static enum holdfast_verdict
 handler_cb(struct holdfast_message *m, void *context)
 {
     (void)context;
-    emit_message(m);
+    receive(m);
     while (begins_with(m, "wait") && !is_gate_open())
         (void)usleep(POLL_US);
     if (begins_with(m, "block") && m->deliveries == 1 &&
@@ -352,13 +371,15 @@ batch_cb(struct holdfast_message *const *messages, size_t count, void *context)
     json_put_u64(&e.w, "size", count);
     event_print(&e);
     for (size_t i = 0; i < count; i++) {
-        emit_message(messages[i]);
+        receive(messages[i]);
         enum holdfast_verdict own = choose_verdict(messages[i]);
         if (own != HOLDFAST_ACK)
             (void)holdfast_settle(messages[i], own);
         else if (should_fail(messages[i]))
             verdict = fail(messages[i]);
     }
+    while (begins_with(messages[0], "wait") && !is_gate_open())
+        (void)usleep(POLL_US);
     return verdict;
 }
 
@@ -371,7 +392,7 @@ static enum holdfast_verdict
 keep_cb(struct holdfast_message *m, void *context)
 {
     (void)context;
-    emit_message(m);
+    receive(m);
     (void)pthread_mutex_lock(&kept_lock);
     if (kept_count == MESSAGES_MAX)
         abort();

@@ -150,7 +150,15 @@ func publish(ctx context.Context, client *holdfast.Client) error {
 	return nil
 }
 
-func printMessage(m *holdfast.Message) {
+// The destinations for the options forward and announce, or nil.
+var forward, announce holdfast.Target
+
+// receive adds the outputs that the options request, and prints the message.
+func receive(m *holdfast.Message) {
+	if forward != nil && m.PublishOnAck(forward, m.Body, holdfast.PublishOptions{Key: m.ID}) != nil ||
+		announce != nil && m.PublishOnAck(announce, m.Body, holdfast.PublishOptions{}) != nil {
+		panic("cannot add an output")
+	}
 	line := fields{
 		"queue": m.Queue, "id": m.ID, "body": string(m.Body), "deliveries": m.Deliveries, "receivedAt": m.ReceivedAt.Unix(),
 		"key": m.Key, "attributes": m.Attributes, "traceparent": m.Attributes["traceparent"],
@@ -188,7 +196,7 @@ func waitForGate() {
 var blocked sync.RWMutex
 
 func handle(ctx context.Context, m *holdfast.Message) error {
-	printMessage(m)
+	receive(m)
 	switch actionFor(m) {
 	case "wait":
 		waitForGate()
@@ -219,7 +227,7 @@ func nack(m *holdfast.Message) bool {
 }
 
 func handleManually(_ context.Context, m *holdfast.Message) error {
-	printMessage(m)
+	receive(m)
 	go func() {
 		if waitForGate(); !nack(m) {
 			m.Ack()
@@ -231,9 +239,12 @@ func handleManually(_ context.Context, m *holdfast.Message) error {
 func handleBatch(_ context.Context, messages []*holdfast.Message) (err error) {
 	emit("batch", fields{"size": len(messages)}, nil)
 	for _, m := range messages {
-		if printMessage(m); !nack(m) && actionFor(m) == "fail" {
+		if receive(m); !nack(m) && actionFor(m) == "fail" {
 			err = DriverError(m.Body)
 		}
+	}
+	if actionFor(messages[0]) == "wait" {
+		waitForGate()
 	}
 	return err
 }
@@ -250,6 +261,12 @@ func consumeOne(ctx context.Context, queue *holdfast.Queue) error {
 }
 
 func consume(ctx context.Context, client *holdfast.Client) (err error) {
+	if args["forward"] != "" {
+		forward = client.Queue(args["forward"])
+	}
+	if args["announce"] != "" {
+		announce = client.Topic(args["announce"])
+	}
 	names, results := strings.Split(args["queue"], ","), make(chan error)
 	for _, name := range names {
 		go func(name string) { results <- consumeOne(ctx, client.Queue(name)) }(name)

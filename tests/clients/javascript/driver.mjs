@@ -73,9 +73,11 @@ async function publish(client) {
   await Promise.all(results);
 }
 
-/** @param {Message} message */
-function print(message) {
+/** Adds the outputs that the options request, and prints the message. @param {Message} message */
+function receive(message) {
   const { body, attributes, receivedAt, acceptedAt, subject, ...rest } = message;
+  if (args.forward) message.publishOnAck(client.queue(args.forward), body, { key: message.id });
+  if (args.announce) message.publishOnAck(client.topic(args.announce), body);
   emit("message", {
     ...rest,
     ...(typeof body === "string" ? { body } : { hex: Buffer.from(body).toString("hex") }),
@@ -100,7 +102,7 @@ async function waitForGate() {
 
 /** @param {Message} message */
 async function handle(message) {
-  print(message);
+  receive(message);
   const action = actionFor(message);
   if (action === "fail") throw new DriverError(message.text());
   if (action === "later") throw new Retry("later", { after: 2 });
@@ -120,14 +122,15 @@ function nack(/** @type {Message} */ message) {
 
 /** @param {Message} message */
 function handleManually(message) {
-  print(message);
+  receive(message);
   waitForGate().then(() => nack(message) || message.ack());
 }
 
 /** @param {Message[]} messages */
-function handleBatch(messages) {
+async function handleBatch(messages) {
   emit("batch", { size: messages.length });
-  messages.forEach(print);
+  messages.forEach(receive);
+  if (actionFor(messages[0]) === "wait") await waitForGate();
   messages.forEach(nack);
   const failing = messages.find((message) => actionFor(message) === "fail");
   if (failing) throw new DriverError(failing.text());

@@ -23,6 +23,7 @@ job = sys.argv[1]
 args = dict(pair.split("=", 1) for pair in sys.argv[2:])
 names = args["queue"].split(",")
 output_lock = threading.Lock()
+destinations: dict[str, holdfast.Topic] = {}  # the handles for the options forward and announce
 
 
 class DriverError(Exception):
@@ -100,7 +101,12 @@ def publish(client: holdfast.Client) -> None:
     wait(futures)
 
 
-def print_message(message: Message) -> str:
+def receive(message: Message) -> str:
+    """Adds the outputs that the options request, prints the message and returns its text."""
+    if "forward" in destinations:
+        message.publish_on_ack(destinations["forward"], message.body, key=message.id)
+    if "announce" in destinations:
+        message.publish_on_ack(destinations["announce"], message.body)
     text = message.body if isinstance(message.body, str) else ""
     emit(
         "message",
@@ -140,7 +146,7 @@ def settle_if_requested(message: Message, text: str) -> None:
 
 
 def handle(message: Message) -> None:
-    text = print_message(message)
+    text = receive(message)
     if text.startswith("wait"):
         wait_for_gate()
     if text.startswith("block") and message.deliveries == 1:
@@ -154,7 +160,7 @@ def handle(message: Message) -> None:
 
 
 def handle_manually(message: Message) -> None:
-    text = print_message(message)
+    text = receive(message)
 
     def settle() -> None:
         wait_for_gate()
@@ -166,7 +172,9 @@ def handle_manually(message: Message) -> None:
 
 def handle_batch(messages: list[Message]) -> None:
     emit("batch", size=len(messages))
-    texts = [print_message(message) for message in messages]
+    texts = [receive(message) for message in messages]
+    if texts[0].startswith("wait"):
+        wait_for_gate()
     for step in (settle_if_requested, fail_if_requested):
         for message, text in zip(messages, texts, strict=True):
             step(message, text)
@@ -174,6 +182,9 @@ def handle_batch(messages: list[Message]) -> None:
 
 def consume(client: holdfast.Client) -> None:
     options = numbers("concurrency", "timeout")
+    for option, handle_of in (("forward", client.queue), ("announce", client.topic)):
+        if option in args:
+            destinations[option] = handle_of(args[option])
     consumers = []
     try:
         for queue in map(client.queue, names):

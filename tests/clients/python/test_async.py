@@ -74,6 +74,25 @@ class Asyncio(Case):
 
         self.run_with_queue(test)
 
+    def test_an_output_is_published_with_the_ack_and_cannot_follow_it(self):
+        async def test(client, queue):
+            handled = asyncio.Queue()
+
+            async def handle(message):
+                if message.body == "input":
+                    message.publish_on_ack(queue, "output")
+                handled.put_nowait(message)
+
+            await queue.publish("input")
+            await queue.consume(handle)
+            first, second = await handled.get(), await handled.get()
+            self.assertEqual(second.body, "output")
+            with self.assertRaisesRegex(holdfast.HoldfastError, "settled"):
+                first.publish_on_ack(queue, "late")
+
+        self.run_with_queue(test)
+        self.expect_counters(messages=0)
+
     def test_a_handler_cannot_await_close_but_can_call_stop(self):
         async def test(client, queue):
             async def handle(message):

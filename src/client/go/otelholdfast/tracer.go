@@ -43,7 +43,7 @@ func (t tracer) StartSend(ctx context.Context, destination string, attributes ma
 		propagator.Inject(ctx, propagation.MapCarrier(attributes))
 	}
 	return func(id string, err error) {
-		if err == nil {
+		if id != "" {
 			span.SetAttributes(messageID.String(id))
 		}
 		end(span, err)

@@ -184,10 +184,14 @@ class Dispatcher:
             self._calls.add(call)
 
     def _settle_from_any_thread(self, delivery: Delivery, settlement: Frame) -> None:
-        if running_loop() is self._loop:
-            self._session.settle(delivery, settlement)
+        if settlement is ACK:
+            settle = partial(self._session.acknowledge, [delivery])
         else:
-            call_on_loop(self._loop, partial(self._session.settle, delivery, settlement))
+            settle = partial(self._session.settle, delivery, settlement)
+        if running_loop() is self._loop:
+            settle()
+        else:
+            call_on_loop(self._loop, settle)
 
     def _settle_all(self, call: _Call, settlement: Frame) -> None:
         for delivery in call.deliveries:
@@ -219,7 +223,7 @@ class Dispatcher:
                         self._report(call, error)
                     self._settle_all(call, settlement_for(error))
                 elif not self._options.manual_ack:
-                    self._settle_all(call, ACK)
+                    self._session.acknowledge([each for each in call.deliveries if each.message._decide()])
         finally:
             call.task = None
             self.wake()

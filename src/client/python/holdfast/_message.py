@@ -7,12 +7,17 @@ from base64 import b64decode
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, Unpack
 
-from ._connection import Frame
+from ._connection import Frame, to_json
 from ._errors import check
 from ._options import Duration, to_whole_seconds
-from ._outgoing import TYPE_BINARY
+from ._outgoing import TYPE_BINARY, Body, PublishOptions, to_frame
+from ._tracing import add_trace_context
+
+if TYPE_CHECKING:
+    from ._async import AsyncTopic
+    from ._sync import Topic
 
 MAX_RETRY_SECS = 365 * 24 * 60 * 60
 MAX_REASON_BYTES = 256
@@ -105,6 +110,9 @@ class Message:
     def __post_init__(self) -> None:
         self._cancelled = threading.Event()
         self._settle: Callable[[Frame], None] = lambda settlement: None
+        self._lock = threading.Lock()  # protects the next two fields
+        self._outputs: list[str] = []  # the JSON texts of the messages that are published with the ack
+        self._is_decided = False  # the application has chosen a settlement, even if it came too late
 
     @property
     def traceparent(self) -> str | None:
@@ -127,17 +135,44 @@ class Message:
         """Returns the body parsed as JSON. Raises ValueError if the body is not JSON."""
         return json.loads(self.body)
 
+    def publish_on_ack(self, destination: "Topic | AsyncTopic", body: Body, **options: Unpack[PublishOptions]) -> None:
+        """Adds a message that is published atomically with this message's ack, so that a step takes effect once.
+
+        destination is the handle of a queue or topic. The call sends nothing and is not awaited. If this message is
+        retried, rejected or cancelled, the added messages are discarded. If the server rejects one of them, none is
+        published, and the library logs the error and retries this message.
+
+        When a batch handler returns, the messages that it has not settled and their added messages form one atomic
+        request. Raises HoldfastError if the new message is invalid or the application has already settled this one.
+        """
+        check(hasattr(destination, "_prefix"), "the destination must be a handle, such as client.queue(name)")
+        frame = {"to": destination._prefix + destination.name, **to_frame(body, options)}
+        add_trace_context(frame)
+        with self._lock:
+            check(not self._is_decided, f"publish_on_ack() was called after message {self.id} had been settled")
+            self._outputs.append(to_json(frame))
+
     def ack(self) -> None:
         """Acknowledges the message, which deletes it."""
-        self._settle(ACK)
+        self._settle_once(ACK)
 
     def retry(self, reason: str = "", *, after: Duration | None = None) -> None:
         """Requests a new delivery of the message. The arguments are those of Retry."""
-        self._settle(settlement_for(Retry(reason, after=after)))
+        self._settle_once(settlement_for(Retry(reason, after=after)))
 
     def reject(self, reason: str = "") -> None:
         """Dead-letters the message. A message of durability 0 is deleted instead."""
-        self._settle(settlement_for(Reject(reason)))
+        self._settle_once(settlement_for(Reject(reason)))
+
+    def _settle_once(self, settlement: Frame) -> None:
+        if self._decide():
+            self._settle(settlement)
+
+    def _decide(self) -> bool:
+        """Records that the application has chosen a settlement. Returns False if it had already chosen one."""
+        with self._lock:
+            was_decided, self._is_decided = self._is_decided, True
+        return not was_decided
 
     def _cancel(self, reason: CancelReason) -> None:
         self.cancel_reason = self.cancel_reason or reason

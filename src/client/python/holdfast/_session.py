@@ -15,13 +15,16 @@ from typing import Protocol
 
 from ._connection import Connection, Frame, to_json
 from ._errors import HoldfastError
-from ._message import ACK, UNSEEN, CancelReason, Message, parse_delivery
+from ._message import ACK, UNSEEN, CancelReason, Message, Retry, parse_delivery, settlement_for
 from ._options import Event, logger
 from ._reconnector import CANNOT_RESUME, Cluster, Reconnector
 from ._threads import resolve
 
 NOT_IN_FLIGHT = 301
 CANNOT_BE_DEAD_LETTER = 305
+TRANSACTION_TOO_LARGE = 616
+DELIVERY_ENDED = 617
+MAX_REQUEST_BYTES = 6 * 1024 * 1024 + 64 * 1024  # the server closes the connection at a longer request
 RESUME_TIMEOUT_SECS = 5
 REVOCATION_FIELDS = ("deleted", "movedtodlq", "timedout")
 
@@ -33,6 +36,7 @@ class Delivery:
     is_open: bool = True  # the message is in flight to this session and has not been settled
     on_withdrawn: Callable[[CancelReason], None] | None = None  # set when the message is passed to a handler
     settlement: Frame | None = None
+    transaction: "Transaction | None" = None  # if set, its request is sent instead of the settlement
     redelivery: Frame | None = None  # a delivery of the same message that arrived after the settlement was sent
 
     def is_next_attempt(self, frame: Frame) -> bool:
@@ -40,6 +44,15 @@ class Delivery:
         settlement = self.settlement or {}
         is_returned = "retry" in settlement or "requeue" in settlement
         return is_returned and frame.get("deliveries", 1) > self.message.deliveries
+
+
+@dataclass(eq=False)
+class Transaction:
+    """A request that acknowledges deliveries and publishes their outputs atomically."""
+
+    deliveries: list[Delivery]  # only those that were still open when the application acknowledged them
+    request: str
+    sent_on: Connection | None = None
 
 
 class Owner(Protocol):
@@ -79,6 +92,21 @@ class Session:
         delivery.settlement = settlement
         self._unsent.append(delivery)
         self._owner.wake()
+
+    def acknowledge(self, deliveries: list[Delivery]) -> None:
+        """Settles the deliveries with an ack, and publishes their outputs in the same atomic request.
+
+        That request also lists the withdrawn deliveries, because the outputs may depend on them. The server then
+        rejects the whole request.
+        """
+        transaction = None
+        open_deliveries = [delivery for delivery in deliveries if delivery.is_open]
+        if outputs := ",".join(output for delivery in deliveries for output in delivery.message._outputs):
+            ids = ",".join(f'"{delivery.message.id}"' for delivery in deliveries)
+            transaction = Transaction(open_deliveries, f'{{"acks":[{ids}],"publish":[{outputs}]}}')
+        for delivery in open_deliveries:
+            delivery.transaction = transaction
+            self.settle(delivery, ACK)
 
     def flush(self) -> None:
         """Sends the owner's capacity and then the settlements.
@@ -190,10 +218,46 @@ class Session:
             return
         assert delivery.settlement
         delivery.redelivery = None
+        if delivery.transaction:
+            self._send_transaction(self._connection, delivery.transaction)
+            return
         text = to_json({"id": delivery.message.id, **delivery.settlement})
         self._connection.request(text, partial(self._on_settlement_reply, delivery))
         if delivery.settlement is UNSEEN:
             self._forget(delivery)  # any further delivery of this message needs a handler, even a replay
+
+    def _send_transaction(self, connection: Connection, transaction: Transaction) -> None:
+        """Sends the request at most once on each connection.
+
+        Repeating it after a resume is safe: if it has already taken effect, its messages are no longer in flight, and
+        the server publishes nothing.
+        """
+        if transaction.sent_on is connection:
+            return
+        transaction.sent_on = connection
+        on_reply = partial(self._on_transaction_reply, transaction)
+        if (size := len(transaction.request.encode())) <= MAX_REQUEST_BYTES:
+            connection.request(transaction.request, on_reply)
+            return
+        reason = f"the request has {size} bytes, but the limit is {MAX_REQUEST_BYTES}"
+        # The failure changes the settlements, so it waits until the flush has visited all deliveries of the request.
+        asyncio.get_running_loop().call_soon(on_reply, {"code": TRANSACTION_TOO_LARGE, "reason": reason})
+
+    def _on_transaction_reply(self, transaction: Transaction, reply: Frame) -> None:
+        """A rejected request leaves its messages in flight, so they are retried as after a failed handler."""
+        code = reply.get("code", 0)
+        reason = f"ack and publish failed with code {code}: {reply.get('reason')}"
+        # DELIVERY_ENDED follows a revocation, or the repetition of a request that has succeeded.
+        if code not in (0, DELIVERY_ENDED):
+            first = transaction.deliveries[0].message
+            logger.error("message %s of %r will be retried: %s", first.id, self._queue, reason)
+        for delivery in filter(self._is_tracked, transaction.deliveries):
+            if code:
+                delivery.transaction, delivery.settlement = None, settlement_for(Retry(reason))
+                self._unsent.append(delivery)
+                self._owner.wake()
+            else:
+                self._forget(delivery)
 
     def _on_settlement_reply(self, delivery: Delivery, reply: Frame) -> None:
         code = reply.get("code", 0)

@@ -50,6 +50,8 @@ class Consumer:
 class Topic:
     """A handle for publishing to a topic. It needs no closing, and it works in every thread and after a fork."""
 
+    _prefix = AsyncTopic._prefix
+
     def __init__(self, client: "Client", name: str) -> None:
         self.name = check_name(name)
         self._client = client
@@ -101,6 +103,8 @@ class Topic:
 
 class Queue(Topic):
     """A handle for a queue or a subscription. It needs no closing, and it works in every thread and after a fork."""
+
+    _prefix = ""
 
     def consume(
         self,

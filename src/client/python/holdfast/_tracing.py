@@ -3,12 +3,14 @@
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ._connection import Frame
 from ._errors import HoldfastError
-from ._message import Message
 from ._options import VERSION
+
+if TYPE_CHECKING:
+    from ._message import Message
 
 try:
     from opentelemetry import trace
@@ -73,8 +75,19 @@ def trace_publish(destination: str, frame: Frame, result: asyncio.Future[str]) -
         result.add_done_callback(end)
 
 
+def add_trace_context(frame: Frame) -> None:
+    """Adds the current trace context to the attributes of a publish request, unless it already has one."""
+    carrier = frame.get("attributes", {})
+    if _is_installed and "traceparent" not in carrier:
+        _propagator.inject(carrier)
+        if carrier:
+            frame["attributes"] = carrier
+
+
 @contextmanager
-def trace_handler(queue: str, messages: Sequence[Message], is_batch: bool) -> Iterator[Callable[[BaseException], None]]:
+def trace_handler(
+    queue: str, messages: Sequence["Message"], is_batch: bool
+) -> Iterator[Callable[[BaseException], None]]:
     """Makes a span current while a handler runs, and yields a function that records the handler's error.
 
     The span links to the context of each message. For a single message, that context is also its parent.
