@@ -168,6 +168,19 @@ authz_allow_role(struct broker *b,
     return permits(b, credential, queue, role, needed[role]);
 }
 
+bool
+authz_allow_link(struct broker *b,
+                 struct credential credential,
+                 const char *queue,
+                 enum login_role role,
+                 uint16_t link_options)
+{
+    if (role == ROLE_SUBSCRIBER && (link_options & LINK_IS_BROWSER))
+        return permits(b, credential, queue, role,
+                       access_to_browse(slice_from_text(queue)));
+    return authz_allow_role(b, credential, queue, role);
+}
+
 /* Returns true if the key may move messages to the named queue. */
 static bool
 may_move_to(const struct access_key *key, struct slice target)
@@ -211,7 +224,8 @@ enforce_clients(struct broker *b, struct leader_queue *lq)
     LIST_FOREACH_SAFE (node, &lq->clients) {
         struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
         if (c->phase == CLIENT_OPEN &&
-            !authz_allow_role(b, client_credential(c), lq->queue->name, c->role)) {
+            !authz_allow_link(b, client_credential(c), lq->queue->name, c->role,
+                              c->link_options)) {
             client_revoke(b, c);
             count++;
         }

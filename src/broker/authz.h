@@ -50,6 +50,14 @@ bool authz_allow_role(struct broker *b,
                       struct credential credential,
                       const char *queue,
                       enum login_role role);
+
+/* Works like authz_allow_role() for a client that may be an AMQP link with these options. A browser
+ * needs fewer permissions than a consumer. */
+bool authz_allow_link(struct broker *b,
+                      struct credential credential,
+                      const char *queue,
+                      enum login_role role,
+                      uint16_t link_options);
 /* Repeats the protocol's permission check of an API request with the leader's access keys,
  * and updates request->verdict and request->viewer. q is the queue or topic that the request names, or NULL if none exists. Returns false if the request is no longer
  * permitted. */

@@ -13,6 +13,7 @@
 #include "broker/audit.h"
 #include "broker/authz.h"
 #include "broker/backlog_expiry.h"
+#include "broker/browser.h"
 #include "broker/client.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
@@ -216,6 +217,18 @@ expire_or_delete(struct broker *b, struct leader_queue *lq, enum timer_kind kind
         expiry_step(b, lq);
 }
 
+/* Handles one of the timers that report on their queue. */
+static void
+report(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
+{
+    if (kind == TIMER_STATS)
+        stats_row(b, lq);
+    else if (kind == TIMER_USAGE)
+        usage_row(b, lq);
+    else
+        notifications_send(b, lq);
+}
+
 static void
 fire(struct broker *b, struct timer *timer)
 {
@@ -229,13 +242,9 @@ fire(struct broker *b, struct timer *timer)
         expire_and_dispatch(b, timer->owner, timer->kind);
         break;
     case TIMER_STATS:
-        stats_row(b, timer->owner);
-        break;
     case TIMER_USAGE:
-        usage_row(b, timer->owner);
-        break;
     case TIMER_NOTIFICATION:
-        notifications_send(b, timer->owner);
+        report(b, timer->owner, timer->kind);
         break;
     case TIMER_RESTRICTION:
         consumer_restriction_expired(b, timer->owner);
@@ -283,6 +292,9 @@ fire(struct broker *b, struct timer *timer)
     case TIMER_SECRET:
         authz_keys_changed(b);
         break;
+    case TIMER_BROWSER:
+        browser_step(b, timer->owner);
+        break;
     case TIMER_PUSH:
         admin_push(b, timer->owner);
         break;
@@ -315,7 +327,7 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     broker_set_actor(b, NULL);
     b->assigns_left = TICK_ASSIGNS_MAX;
     b->rows = b->notifications = b->expired = 0;
-    b->released = 0;
+    b->released = b->browse_steps = 0;
     b->leases_ended = 0;
     b->pager.tick_in_bytes = 0;
     publish_rate_tick(b);
@@ -416,6 +428,8 @@ is_for_role(const struct client *c, enum rpc_kind kind)
 {
     if (kind == RPC_REFUSED || (kind == RPC_LOGOUT && c->is_link))
         return true;
+    if (c->browser != NULL)
+        return kind == RPC_CAPACITY;
     if (c->role == ROLE_PUBLISHER)
         return kind == RPC_PUBLISH;
     if (c->role == ROLE_ADMIN)

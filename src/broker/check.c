@@ -100,9 +100,10 @@ check_clients(const struct leader_queue *lq)
             return "a client is in another queue's list";
         if ((c->phase == CLIENT_VERIFYING) != (c->login != NULL))
             return "a client must have a login request exactly while it is verifying";
-        if ((c->consumer != NULL) != (is_subscriber && c->type == QUEUE_DISTRIBUTE))
+        if ((c->consumer != NULL) !=
+            (is_subscriber && c->type == QUEUE_DISTRIBUTE && c->browser == NULL))
             return "a client must have a consumer exactly if it is a distribute "
-                   "subscriber";
+                   "subscriber and not a browser";
         if (list_is_linked(&c->in_copy) != (is_subscriber && c->type == QUEUE_COPY))
             return "the list of copy subscribers is wrong";
         if (heap_is_linked(&c->push.node) != (c->push_ms > 0))

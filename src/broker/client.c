@@ -4,6 +4,7 @@
 #include "broker/client.h"
 
 #include "base/mem.h"
+#include "broker/browser.h"
 #include "broker/client_share.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
@@ -197,6 +198,7 @@ client_free(struct broker *b, struct client *c)
     }
     if (c->producer != NULL)
         producer_detach(b, c);
+    browser_end(b, c);
     b->links -= c->is_link;
     c->tenant->usage[QUOTA_LINKS] -= c->is_link;
     client_share_remove(c);

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "broker/ack_timeout.h"
 #include "broker/api.h"
+#include "broker/browser.h"
 #include "broker/client.h"
 #include "broker/delay.h"
 #include "broker/expiry.h"
@@ -83,7 +84,7 @@ counts_deliveries(const struct message *m)
     return false;
 }
 
-static struct delivery *
+struct delivery *
 delivery_of(const struct client *c, const struct message *m)
 {
     struct delivery *d = delivery_new(c, m->body, &m->fields);
@@ -159,15 +160,20 @@ consumer_is_ready(const struct consumer *consumer)
            may_emit(consumer->client);
 }
 
+void
+client_report_drained(struct broker *b, struct client *c, uint64_t drain, unsigned code)
+{
+    struct drained *drained = mem_alloc(sizeof *drained);
+    *drained =
+        (struct drained){{.conn = c->id, .kind = RPC_DRAINED}, drain, (uint16_t)code};
+    outbox_post(b, c, &drained->rpc, batch_required_for_read(b));
+}
+
 /* Completes an AMQP drain and discards the remaining credit. */
 static void
 end_drain(struct broker *b, struct consumer *consumer)
 {
-    struct drained *drained = mem_calloc(1, sizeof *drained);
-    drained->rpc.conn = consumer->client->id;
-    drained->rpc.kind = RPC_DRAINED;
-    drained->drain = consumer->credit.drain;
-    outbox_post(b, consumer->client, &drained->rpc, batch_required_for_read(b));
+    client_report_drained(b, consumer->client, consumer->credit.drain, 0);
     consumer->credit = (struct credit_fields){0, 0};
     list_remove(&consumer->in_draining);
 }
@@ -503,6 +509,8 @@ client_progress(struct broker *b, struct client *c, const struct signal *signal)
         c->sent = signal->bytes_sent;
     if (signal->frames_sent > c->frames_sent)
         c->frames_sent = signal->frames_sent;
+    if (c->browser != NULL)
+        browser_step(b, c);
     if (c->consumer == NULL)
         return;
     if (c->consumer->is_presettled)

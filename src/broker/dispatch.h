@@ -87,4 +87,14 @@ struct delivery *delivery_new(const struct client *c,
                               struct blob *body,
                               const struct message_fields *fields);
 
+/* Returns a new delivery of m to the client, which the caller must pass to client_deliver(). */
+struct delivery *delivery_of(const struct client *c, const struct message *m);
+
+/* Sends RPC_DRAINED to an AMQP link after its earlier deliveries. See struct drained for the
+ * arguments. */
+void client_report_drained(struct broker *b,
+                           struct client *c,
+                           uint64_t drain,
+                           unsigned code);
+
 #endif

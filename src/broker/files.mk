@@ -24,6 +24,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/backlog_expiry.c src/broker/backlog_expiry.h \
 	src/broker/batch.c src/broker/batch.h \
 	src/broker/broker.c src/broker/broker.h \
+	src/broker/browser.c src/broker/browser.h \
 	src/broker/bulk.c \
 	src/broker/check.c \
 	src/broker/client.c src/broker/client.h \

@@ -257,6 +257,8 @@ struct client {
     struct client_share *share;
     /* The consumer of a subscriber in distribute mode, otherwise NULL. */
     struct consumer *consumer;
+    struct browser
+        *browser; /* Set instead of `consumer` for a browser (broker/browser.h). */
     struct producer *producer; /* The producer of a publisher, or NULL. */
     /* The login request during CLIENT_VERIFYING, otherwise NULL. */
     struct request *login;
@@ -353,6 +355,8 @@ struct broker {
     uint32_t notifications; /* Notifications due in this iteration. */
     uint32_t leases_ended;  /* Leases expired in this iteration. */
     uint64_t released;      /* Sessions ended in this iteration, plus their messages. */
+    uint64_t browse_steps;  /* The work of all browsers in this iteration. */
+    uint64_t browsed_bytes; /* The unsent bytes of the deliveries to all browsers. */
     uint64_t links;
     /* The unsent bytes of presettled (at-most-once) deliveries to all clients. They
      * count towards messages_max. */

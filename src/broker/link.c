@@ -6,6 +6,7 @@
 #include "broker/access.h"
 #include "broker/audit.h"
 #include "broker/authz.h"
+#include "broker/browser.h"
 #include "broker/client.h"
 #include "broker/client_share.h"
 #include "broker/dispatch.h"
@@ -102,13 +103,14 @@ link_create(struct broker *b, struct slice name, uint16_t options)
 static bool
 is_still_permitted(struct broker *b,
                    const struct link_fields *link,
-                   enum login_role role)
+                   enum login_role role,
+                   uint16_t options)
 {
     char name[STORED_NAME_BYTES + 1] = "";
     memcpy(name, link->name, link->name_size);
     return link->key < KEY_FIRST ||
-           authz_allow_role(b, (struct credential){link->key, link->generation}, name,
-                            role);
+           authz_allow_link(b, (struct credential){link->key, link->generation}, name,
+                            role, options);
 }
 
 /* Checks the tenant's quota and the limit on all links. The per-queue limit is not enough, because
@@ -130,8 +132,11 @@ link_check_target(struct broker *b,
     struct slice name = slice_of(link->name, link->name_size);
     if (access_denies(b->state, found, &link->verdict))
         return FAILURE_DLQ_PERMISSION;
-    if (!is_still_permitted(b, link, role))
+    if (!is_still_permitted(b, link, role, link->options))
         return FAILURE_DENIED;
+    /* A browser whose access key may only inspect the queue must not create it. */
+    if (found == NULL && !is_still_permitted(b, link, role, 0))
+        return FAILURE_NO_QUEUE;
     if (role == ROLE_PUBLISHER && name_is_subscriber(name))
         return FAILURE_NOT_OWNER;
     if (found == NULL && name_is_reserved(name))
@@ -237,7 +242,9 @@ link_attach(struct broker *b, struct request *login)
         return;
     }
     struct client *c = client_log_in(b, lq, login);
-    if (c->role == ROLE_SUBSCRIBER) {
+    if (c->role == ROLE_SUBSCRIBER && (c->link_options & LINK_IS_BROWSER)) {
+        browser_begin(b, c, login->login->link.selector, &(struct uuid){{0}});
+    } else if (c->role == ROLE_SUBSCRIBER) {
         session_begin(b, c, capacity_of(c));
         c->consumer->is_presettled = login->login->link.is_presettled;
         c->consumer->link_options = c->link_options;
@@ -256,6 +263,12 @@ void
 link_credit(struct broker *b, struct client *c, struct request *r)
 {
     struct consumer *consumer = c->consumer;
+    if (c->browser != NULL) {
+        struct credit_fields credit = r->credit;
+        reply_ok(b, c, r, REPLY_STATUS, BATCH_NONE);
+        browser_set_credit(b, c, credit);
+        return;
+    }
     consumer->credit = r->credit;
     if (list_is_linked(&consumer->in_draining))
         list_remove(&consumer->in_draining);

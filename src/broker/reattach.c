@@ -14,6 +14,7 @@
 #include "broker/admin.h"
 #include "broker/api.h"
 #include "broker/authz.h"
+#include "broker/browser.h"
 #include "broker/client.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
@@ -24,9 +25,15 @@
 #include "broker/session.h"
 
 static bool
+is_browser(const struct reattach_state *s)
+{
+    return s->role == ROLE_SUBSCRIBER && (s->link_options & LINK_IS_BROWSER);
+}
+
+static bool
 has_session(const struct reattach_state *s)
 {
-    return s->role == ROLE_SUBSCRIBER && s->type == QUEUE_DISTRIBUTE;
+    return s->role == ROLE_SUBSCRIBER && s->type == QUEUE_DISTRIBUTE && !is_browser(s);
 }
 
 /* Returns the client's saved consumer, or NULL if the session has ended or was resumed
@@ -155,7 +162,8 @@ restore_client(struct broker *b, struct leader_queue *lq, const struct reattach 
     bool is_listening = c->role == ROLE_ADMIN && s->is_listening;
     /* Check the credential again. The previous leader may have revoked it and failed
      * before the client was closed. */
-    if (!authz_allow_role(b, client_credential(c), lq->queue->name, c->role) ||
+    if (!authz_allow_link(b, client_credential(c), lq->queue->name, c->role,
+                          c->link_options) ||
         (is_listening && !events_may_listen(b, c)) ||
         (s->login_token.producer_generation != 0 &&
          !producer_reattach(c, &s->login_token))) {
@@ -165,6 +173,10 @@ restore_client(struct broker *b, struct leader_queue *lq, const struct reattach 
     client_open(c);
     if (consumer != NULL)
         attach_session(b, c, consumer, a);
+    if (is_browser(s)) {
+        browser_begin(b, c, a->selector, &s->browsed);
+        browser_set_credit(b, c, s->credit);
+    }
     if (c->role == ROLE_ADMIN && s->push_secs > 0)
         admin_subscribe(b, c, s->push_secs);
     if (is_listening)

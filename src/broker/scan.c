@@ -10,6 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define READY_MS_MAX                                                                   \
+    (UINT64_MAX >> 8) /* The highest ready time that a position can hold. */
+
 /* The sources that a scan merges. The resident ones come first. */
 enum source { SOURCE_QUEUE, SOURCE_ALSO, SOURCE_WINDOW, SOURCES };
 
@@ -113,6 +116,17 @@ page_in_wanted(struct visit *visit)
 
 /* --- Ranges --- */
 
+/* A position has 1 byte of priority, 7 bytes of ready time and 8 bytes of order, all big-endian. */
+struct uuid
+scan_position(uint8_t priority, uint64_t ready_ms, uint64_t order)
+{
+    struct uuid position;
+    put_u64(position.b, __builtin_bswap64((uint64_t)priority << 56 |
+                                          min_u64(ready_ms, READY_MS_MAX)));
+    put_u64(position.b + 8, __builtin_bswap64(order));
+    return position;
+}
+
 bool
 scan_step_id(struct uuid *id, bool is_backward)
 {
@@ -139,7 +153,8 @@ select_range(const struct scan_range *range, struct scan_selection *s)
                                  .queue = range->queue->number,
                                  .has_live = !range->is_dead,
                                  .has_dead = range->is_dead,
-                                 .is_backward = range->is_backward};
+                                 .is_backward = range->is_backward,
+                                 .is_by_position = range->is_by_position};
     memset(&s->high, 0xff, sizeof s->high);
     struct uuid *near = s->is_backward ? &s->high : &s->low;
     if (range->last != NULL)
@@ -161,29 +176,48 @@ seek_resident(const struct tree *ids, const struct scan_selection *s)
     return node == NULL ? tree_last(ids) : tree_prev(node);
 }
 
-static const struct uuid *
-id_at(const struct tree_node *node, enum source source)
+/* Returns the first resident waiting message whose position is at least s->low. */
+static struct tree_node *
+seek_waiting(const struct queue *q, const struct scan_selection *s)
 {
-    return source == SOURCE_WINDOW
-               ? &CONTAINER_OF(node, struct window_entry, in_window)->id
-               : &CONTAINER_OF(node, struct message, in_ids)->id;
+    uint8_t priority = s->low.b[0];
+    struct waiting_place place = {__builtin_bswap64(get_u64(s->low.b)) & READY_MS_MAX,
+                                  __builtin_bswap64(get_u64(s->low.b + 8))};
+    struct message *m = waiting_from(q, priority, place);
+    if (m == NULL && priority < MESSAGE_PRIORITIES)
+        m = waiting_first_of(q, priority + 1);
+    return m == NULL ? NULL : &m->in_waiting;
 }
 
-/* Returns the source whose next message comes first in the direction of the scan, or
- * SOURCES if no source has another message in the selected id range. */
+static struct message *
+resident_at(const struct tree_node *node, const struct scan_selection *s)
+{
+    return s->is_by_position ? CONTAINER_OF(node, struct message, in_waiting)
+                             : CONTAINER_OF(node, struct message, in_ids);
+}
+
+/* Returns the source whose next message comes first in the direction of the scan, and stores that
+ * message's id in *ret_id. Returns SOURCES if no source has another message in the selected
+ * range. */
 static enum source
-nearest_source(struct tree_node *const next[SOURCES], const struct scan_selection *s)
+nearest_source(struct tree_node *const next[SOURCES],
+               const struct scan_selection *s,
+               struct uuid *ret_id)
 {
     enum source nearest = SOURCES;
-    const struct uuid *bound = s->is_backward ? &s->low : &s->high;
+    *ret_id = s->is_backward ? s->low : s->high;
     for (enum source source = 0; source < SOURCES; source++) {
         if (next[source] == NULL)
             continue;
-        const struct uuid *id = id_at(next[source], source);
-        int order = s->is_backward ? uuid_compare(bound, id) : uuid_compare(id, bound);
+        struct uuid id =
+            source == SOURCE_WINDOW
+                ? CONTAINER_OF(next[source], struct window_entry, in_window)->id
+                : scan_id_of(s, resident_at(next[source], s));
+        int order =
+            s->is_backward ? uuid_compare(ret_id, &id) : uuid_compare(&id, ret_id);
         if (order < 0 || (order == 0 && nearest == SOURCES)) {
             nearest = source;
-            bound = id;
+            *ret_id = id;
         }
     }
     return nearest;
@@ -198,16 +232,15 @@ merge(struct visit *visit,
       struct uuid *seen)
 {
     enum source source;
-    while ((source = nearest_source(next, s)) != SOURCES) {
+    struct uuid id;
+    while ((source = nearest_source(next, s, &id)) != SOURCES) {
         struct tree_node *node = next[source];
         enum scan_action action =
-            source == SOURCE_WINDOW
-                ? visit_entry(visit, node)
-                : visit->visit_cb(visit->ctx,
-                                  CONTAINER_OF(node, struct message, in_ids));
+            source == SOURCE_WINDOW ? visit_entry(visit, node)
+                                    : visit->visit_cb(visit->ctx, resident_at(node, s));
         if (action == SCAN_STOP || action == SCAN_KEEP)
             return false;
-        *seen = *id_at(node, source);
+        *seen = id;
         next[source] = s->is_backward ? tree_prev(node) : tree_next(node);
     }
     return true;
@@ -235,7 +268,10 @@ scan_range(struct broker *b,
             return status;
     }
     struct tree_node *next[SOURCES] = {
-        [SOURCE_QUEUE] = seek_resident(range->is_dead ? &q->dead : &q->messages, &s)};
+        [SOURCE_QUEUE] =
+            s.is_by_position
+                ? seek_waiting(q, &s)
+                : seek_resident(range->is_dead ? &q->dead : &q->messages, &s)};
     if (range->also != NULL)
         next[SOURCE_ALSO] = seek_resident(range->also, &s);
     if (view.entries != NULL)
@@ -257,7 +293,7 @@ scan_max_id(const struct queue *q, bool is_dead)
     const struct tree_node *last = tree_last(is_dead ? &q->dead : &q->messages);
     struct uuid max = {{0}};
     if (last != NULL)
-        max = *id_at(last, SOURCE_QUEUE);
+        max = CONTAINER_OF(last, struct message, in_ids)->id;
     for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
         const struct backlog_segment *g =
             CONTAINER_OF(n, struct backlog_segment, in_segments);

@@ -1,4 +1,4 @@
-/* Finds messages by id or lists them in id order, whether they are resident or paged
+/* Finds messages by id or lists them in id order or delivery order, whether they are resident or paged
  * out (queue/backlog.h).
  *
  * A scan calls a function for each message. If it needs data from the disk, it starts
@@ -57,6 +57,10 @@ struct scan_range {
     const struct tree *also;
     bool is_backward;
     bool is_resident_only;
+    /* If set, the scan visits only waiting messages, in the order of scan_position(). `after`,
+     * `last` and scan_progress.seen are then positions instead of ids. Such a scan must not set
+     * is_dead, `also` or is_backward. */
+    bool is_by_position;
     /* The scan starts just beyond this id, or at the first message if it is NULL. */
     const struct uuid *after;
     const struct uuid *last; /* The last id to visit, or NULL for no limit. */
@@ -71,12 +75,16 @@ struct scan_progress {
     struct uuid seen;
 };
 
+/* Returns the position of a waiting message with these fields. Positions are stored and compared
+ * like ids, and sort in the order of queue/waiting.c. */
+struct uuid scan_position(uint8_t priority, uint64_t ready_ms, uint64_t order);
+
 /* Returns the range of q's waiting and in-flight messages, or of its dead letters if
  * is_dead is true. The latter includes a subscription's NAME.dlq. */
 struct scan_range
 scan_range_of(const struct state *s, const struct queue *q, bool is_dead);
 
-/* Visits the first messages of the range in id order, and stores how far it got. One
+/* Visits the first messages of the range in order, and stores how far it got. One
  * call visits at most LIMIT_BULK_MESSAGES paged-out messages with about 4 MiB. The
  * callback must limit the number of resident messages. The errors are:
  * - ST_AGAIN if the call must be repeated later.

@@ -62,6 +62,7 @@ struct zone {
 struct zone_map {
     uint32_t queue;
     uint64_t segment;
+    bool is_by_position; /* True if the zones have positions instead of ids. */
     uint32_t count;
     struct zone zones[ZONES_MAX];
 };
@@ -141,14 +142,39 @@ may_have_handle(const struct state *state, const struct backlog_segment *g)
            uuid7_ms(&g->min_id) < state->epoch_floor_ms + ahead_ms;
 }
 
+/* Returns the zone of all remaining messages of a segment. */
+static struct zone
+zone_of(const struct scan_selection *s, const struct backlog_segment *g)
+{
+    struct zone zone = {g->front.offset, g->size_bytes, g->min_id, g->max_id};
+    if (s->is_by_position && g->stream.kind == BACKLOG_WAITING) {
+        zone.min_id =
+            scan_position(g->stream.priority, g->front.ready_ms, g->front.order);
+        zone.max_id =
+            scan_position(g->stream.priority, g->last_ready_ms, g->last_order);
+    } else if (s->is_by_position) {
+        zone.min_id = scan_position(0, 0, 0);
+        zone.max_id = scan_position(UINT8_MAX, 0, 0);
+    }
+    return zone;
+}
+
+/* Returns true if the segment's file is sorted in the order of the selection. */
+static bool
+is_sorted(const struct scan_selection *s, const struct backlog_segment *g)
+{
+    return s->is_by_position ? g->stream.kind == BACKLOG_WAITING : g->ids_ascend;
+}
+
 static bool
 selects_segment(const struct state *state,
                 const struct scan_selection *s,
                 const struct backlog_segment *g)
 {
+    const struct zone zone = zone_of(s, g);
     return selects_stream(s, g->queue, &g->stream) &&
            (s->class != SCAN_FOR_HANDLES || may_have_handle(state, g)) &&
-           selects_ids(s, &g->min_id, &g->max_id);
+           selects_ids(s, &zone.min_id, &zone.max_id);
 }
 
 /* Returns the selected segment that follows g, or the first one if g is NULL. Returns
@@ -184,7 +210,7 @@ serves(const struct scan_window *w, const struct scan_selection *s)
     const struct scan_selection *own = &w->selection;
     if (own->queue != s->queue || own->has_live != s->has_live ||
         own->has_dead != s->has_dead || own->is_backward != s->is_backward ||
-        own->id_count != s->id_count)
+        own->is_by_position != s->is_by_position || own->id_count != s->id_count)
         return false;
     if (s->id_count > 0)
         return memcmp(own->ids, s->ids, s->id_count * sizeof s->ids[0]) == 0;
@@ -196,10 +222,15 @@ serves(const struct scan_window *w, const struct scan_selection *s)
 /* --- Zone maps --- */
 
 static struct zone_map *
-find_zone_map(const struct broker *b, const struct backlog_segment *g)
+find_zone_map(const struct broker *b,
+              const struct scan_selection *s,
+              const struct backlog_segment *g)
 {
     struct zone_map *map = b->scans.zone_maps[g->id % ZONE_MAPS];
-    return map != NULL && map->segment == g->id && map->queue == g->queue ? map : NULL;
+    return map != NULL && map->segment == g->id && map->queue == g->queue &&
+                   map->is_by_position == s->is_by_position
+               ? map
+               : NULL;
 }
 
 /* Returns the file offset in the segment g at which the part that its zone map does not
@@ -215,11 +246,12 @@ unmapped_offset(const struct zone_map *map, const struct backlog_segment *g)
  * that the map covers. */
 static void
 map_message(struct broker *b,
+            const struct scan_selection *s,
             const struct backlog_segment *g,
             const struct stored_message *stored)
 {
-    const struct uuid *id = &stored->message.id;
-    struct zone_map *map = find_zone_map(b, g);
+    const struct uuid id = scan_id_of(s, &stored->message);
+    struct zone_map *map = find_zone_map(b, s, g);
     if (stored->offset != unmapped_offset(map, g))
         return;
     if (map == NULL) {
@@ -229,19 +261,20 @@ map_message(struct broker *b,
         map = *slot;
         map->queue = g->queue;
         map->segment = g->id;
+        map->is_by_position = s->is_by_position;
         map->count = 0;
     }
     struct zone *zone = map->count == 0 ? NULL : &map->zones[map->count - 1];
     if (zone == NULL ||
         (zone->end - zone->offset >= ZONE_BYTES && map->count < ZONES_MAX)) {
         zone = &map->zones[map->count++];
-        *zone = (struct zone){stored->offset, stored->offset, *id, *id};
+        *zone = (struct zone){stored->offset, stored->offset, id, id};
     }
     zone->end = stored->offset + (uint32_t)stored->encoded.size;
-    if (uuid_compare(id, &zone->min_id) < 0)
-        zone->min_id = *id;
-    if (uuid_compare(id, &zone->max_id) > 0)
-        zone->max_id = *id;
+    if (uuid_compare(&id, &zone->min_id) < 0)
+        zone->min_id = id;
+    if (uuid_compare(&id, &zone->max_id) > 0)
+        zone->max_id = id;
 }
 
 /* --- Entries --- */
@@ -314,7 +347,7 @@ static void
 add_entry(struct scan_window *w, uint64_t segment, const struct stored_message *stored)
 {
     struct window_entry *entry = mem_alloc(sizeof *entry + stored->encoded.size);
-    *entry = (struct window_entry){.id = stored->message.id,
+    *entry = (struct window_entry){.id = scan_id_of(&w->selection, &stored->message),
                                    .queue = stored->queue,
                                    .number = stored->number,
                                    .segment = segment,
@@ -344,11 +377,12 @@ add_extents(const struct broker *b,
             struct scan_window *w,
             const struct backlog_segment *g)
 {
-    const struct zone_map *map = find_zone_map(b, g);
-    struct zone rest = {unmapped_offset(map, g), g->size_bytes, g->min_id, g->max_id};
+    const struct zone_map *map = find_zone_map(b, &w->selection, g);
+    struct zone rest = zone_of(&w->selection, g);
+    rest.offset = unmapped_offset(map, g);
     for (uint32_t i = 0; map != NULL && i < map->count; i++)
         add_extent(w, g, map->zones[i]);
-    if (map != NULL && g->ids_ascend)
+    if (map != NULL && is_sorted(&w->selection, g))
         rest.min_id = map->zones[map->count - 1].max_id;
     add_extent(w, g, rest);
 }
@@ -440,12 +474,12 @@ handle_message(struct broker *b,
                const struct backlog_segment *g,
                const struct stored_message *stored)
 {
-    const struct uuid *id = &stored->message.id;
+    const struct uuid id = scan_id_of(&w->selection, &stored->message);
     w->read_bytes += stored->encoded.size;
-    map_message(b, g, stored);
-    if (backlog_has_message(g, stored->number) && selects_ids(&w->selection, id, id))
+    map_message(b, &w->selection, g, stored);
+    if (backlog_has_message(g, stored->number) && selects_ids(&w->selection, &id, &id))
         add_entry(w, g->id, stored);
-    return g->ids_ascend && uuid_compare(id, &w->selection.high) >= 0;
+    return is_sorted(&w->selection, g) && uuid_compare(&id, &w->selection.high) >= 0;
 }
 
 /* Processes the available bytes of an extent. Returns true if it is finished. */
@@ -731,9 +765,13 @@ selects_page(const struct scan_selection *s,
 {
     if (!selects_stream(s, q->number, &page->stream))
         return false;
-    for (size_t i = 0; i < page->ids.size / UUID_SIZE; i++)
-        if (selects_ids(s, listed_id(page, i), listed_id(page, i)))
+    for (size_t i = 0; i < page->ids.size / UUID_SIZE; i++) {
+        struct uuid id = s->is_by_position
+                             ? scan_id_of(s, queue_message(q, listed_id(page, i)))
+                             : *listed_id(page, i);
+        if (selects_ids(s, &id, &id))
             return true;
+    }
     return false;
 }
 
@@ -757,10 +795,11 @@ add_page(struct scan_window *w,
             .encoded = slice_of(encoded.data, encoded.size),
             .queue = q->number,
             .number = number++,
-            .message.id = m->id,
+            .message = *m,
         };
+        const struct uuid id = scan_id_of(&w->selection, m);
         offset += (uint32_t)encoded.size;
-        if (selects_ids(&w->selection, &m->id, &m->id))
+        if (selects_ids(&w->selection, &id, &id))
             add_entry(w, page->segment, &stored);
     }
     bytes_fini(&encoded);

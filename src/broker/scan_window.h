@@ -11,6 +11,9 @@
  * where it stops. If more messages match, the scan window shortens its range at the far
  * end.
  *
+ * In a selection with is_by_position, the position of a message (scan_position()) takes the
+ * place of its id everywhere.
+ *
  * Invariant W1: a complete scan window contains every paged-out message of its
  * selection. To keep this true, the pager reports each page-out. A scan window may also
  * contain messages that have left their segment, so its user must check the manifest.
@@ -52,12 +55,21 @@ struct scan_selection {
     bool has_dead; /* True if dead letters are selected. */
     /* If set, the scan runs from `high` down to `low`, and otherwise from `low` up. */
     bool is_backward;
-    struct uuid low; /* Both bounds are inclusive. */
+    bool is_by_position; /* See scan_range.is_by_position. */
+    struct uuid low;     /* Both bounds are inclusive. */
     struct uuid high;
     /* If id_count is not 0, only these ids are selected. */
     uint32_t id_count;
     struct uuid ids[SCAN_IDS_MAX];
 };
+
+/* Returns the id of m, or its position if the selection is by position. */
+static inline struct uuid
+scan_id_of(const struct scan_selection *s, const struct message *m)
+{
+    return s->is_by_position ? scan_position(m->fields.priority, m->ready_ms, m->order)
+                             : m->id;
+}
 
 /* A stored message in a scan window. */
 struct window_entry {

@@ -29,6 +29,7 @@
 struct broker;
 struct consumer;
 struct leader_queue;
+struct predicate;
 
 /* The state of the selective consumers of all queues. A zeroed struct is empty. */
 struct selective_totals {
@@ -44,6 +45,13 @@ struct selective_totals {
 /* Returns 0 if the node has memory for another consumer with this selector text, which may be NULL.
  * Otherwise returns FAILURE_SELECTORS. */
 unsigned selective_admit(const struct broker *b, const struct blob *selector);
+
+/* Compiles a selector and charges it to the limit of selective_admit(). Returns NULL if the text is
+ * invalid. */
+struct predicate *selective_compile(struct broker *b, const struct blob *text);
+
+/* Frees a result of selective_compile() and reverses its charge. Accepts NULL. */
+void selective_release(struct broker *b, struct predicate *selector);
 
 /* Gives a selector to a consumer that has none. `text` is borrowed. If it is NULL, the function
  * does nothing. An invalid selector matches no message. */

@@ -24,8 +24,6 @@ struct selective {
      * skipped a message that it would now accept. */
     bool has_forgotten;
     struct predicate *selector; /* NULL if the selector is missing or invalid. */
-    uint64_t
-        selector_bytes; /* The consumer's part of selective_totals.selector_bytes. */
     /* The work by which earlier turns were too long. The consumer skips turns to pay for it. */
     uint64_t debt_steps;
     struct list groups;     /* The groups that it owns, least recently used first. */

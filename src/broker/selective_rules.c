@@ -84,6 +84,31 @@ selective_admit(const struct broker *b, const struct blob *selector)
                                                                      : 0;
 }
 
+/* The gateway has a second copy of the text. */
+static uint64_t
+charged_bytes(const struct predicate *selector)
+{
+    size_t text_size = predicate_text(selector).size;
+    return text_size > SHORT_SELECTOR_BYTES ? text_size + predicate_size_bytes(selector)
+                                            : 0;
+}
+
+struct predicate *
+selective_compile(struct broker *b, const struct blob *text)
+{
+    struct predicate *selector =
+        predicate_compile(FILTER_JMS_SELECTOR, blob_slice(text), NULL);
+    b->selective.selector_bytes += charged_bytes(selector);
+    return selector;
+}
+
+void
+selective_release(struct broker *b, struct predicate *selector)
+{
+    b->selective.selector_bytes -= charged_bytes(selector);
+    predicate_put(selector);
+}
+
 void
 selective_set_selector(struct broker *b,
                        struct consumer *consumer,
@@ -94,10 +119,7 @@ selective_set_selector(struct broker *b,
     selective_begin(consumer);
     struct selective *s = consumer->selective;
     s->has_selector = true;
-    s->selector = predicate_compile(FILTER_JMS_SELECTOR, blob_slice(text), NULL);
-    if (text->size > SHORT_SELECTOR_BYTES)
-        s->selector_bytes = text->size + predicate_size_bytes(s->selector);
-    b->selective.selector_bytes += s->selector_bytes;
+    s->selector = selective_compile(b, text);
     b->selective.selectors++;
 }
 
@@ -113,8 +135,7 @@ static void
 free_selector(struct broker *b, struct selective *s)
 {
     struct selective_totals *totals = &b->selective;
-    predicate_put(s->selector);
-    totals->selector_bytes -= s->selector_bytes;
+    selective_release(b, s->selector);
     totals->selectors -= s->has_selector;
     if (totals->selectors > 0 || totals->views == NULL)
         return;
@@ -128,11 +149,8 @@ free_selector(struct broker *b, struct selective *s)
 static void
 view_init(struct filter_view *view, const struct message *m, const struct uuid *id)
 {
-    struct envelope envelope = envelope_of(m->body, &m->fields);
-    struct message_source source =
-        message_source_of(m->body->data, &m->fields, &envelope.labels);
+    struct message_source source = message_source_of_stored(m);
     source.id = id;
-    source.deliveries = m->deliveries;
     filter_view_init(view, source);
 }
 

@@ -486,7 +486,9 @@ record_push(struct gateway_client *client, const struct rpc_msg *rpc)
         const struct delivery *d = complete;
         s->delivered++;
         s->charged_bytes += d->charge_bytes;
-        if (d->has_id && !d->is_presettled)
+        if (d->is_browsed)
+            s->browsed = d->position;
+        else if (d->has_id && !d->is_presettled)
             add_sent(client, &d->id);
     } else if (rpc->kind == RPC_REVOCATION && client->sent != NULL) {
         remove_sent(client, &((const struct revocation *)complete)->id);

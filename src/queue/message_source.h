@@ -4,10 +4,11 @@
 
 #include "filter/view.h"
 #include "queue/envelope.h"
+#include "queue/model.h"
 
 /* Returns the parts of a message, which are borrowed from the arguments. data holds the
- * message's body, key and attributes, in this order and with the sizes in f. A
- * caller that may match JMS selectors must also set `id` and `deliveries` in the result. */
+ * message's body, key and attributes, in this order and with the sizes in f. The
+ * result has no id and no deliveries. */
 static inline struct message_source
 message_source_of(const uint8_t *data,
                   const struct message_fields *f,
@@ -25,6 +26,18 @@ message_source_of(const uint8_t *data,
         .priority = f->priority,
         .durability = f->durability,
     };
+}
+
+/* Returns the parts of a message in a queue, which are borrowed from m. */
+static inline struct message_source
+message_source_of_stored(const struct message *m)
+{
+    struct envelope envelope = envelope_of(m->body, &m->fields);
+    struct message_source source =
+        message_source_of(m->body->data, &m->fields, &envelope.labels);
+    source.id = &m->id;
+    source.deliveries = m->deliveries;
+    return source;
 }
 
 #endif

@@ -55,6 +55,10 @@ struct tenant {
     uint64_t publish_filter_pace_ns;
     uint64_t archive_filter_pace_ns;
     uint64_t search_pace_ns;
+    /* The limit on the work of the tenant's browsers (broker/browser.h), and the unsent bytes of
+     * their deliveries. */
+    uint64_t browse_pace_ns;
+    uint64_t browsed_bytes;
     /* The requests that this node has rejected because of each quota (broker/quota.h). */
     uint64_t rejected[QUOTA_COUNT];
     /* The values of `rejected` when the node last logged them. */

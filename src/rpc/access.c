@@ -222,6 +222,13 @@ access_check(const struct access_key *key,
            ret_verdict->may_browse;
 }
 
+/* Only its owner may use a queue with a reserved name, so the rules for consumers apply to it. */
+uint8_t
+access_to_browse(struct slice queue)
+{
+    return name_is_reserved(queue) ? ACCESS_CONSUME : ACCESS_CONSUME | ACCESS_TO_READ;
+}
+
 struct access_key *
 access_key_viewer(const struct access_key *key)
 {

@@ -198,6 +198,9 @@ bool access_check(const struct access_key *key,
                   uint8_t needed,
                   struct access_verdict *ret_verdict) MUST_USE;
 
+/* Returns the permissions of which an AMQP browser of the named queue needs one. */
+uint8_t access_to_browse(struct slice queue);
+
 /* Returns a copy of the key without its secrets, which the caller owns, or NULL if
  * memory is exhausted. */
 struct access_key *access_key_viewer(const struct access_key *key) MUST_USE;

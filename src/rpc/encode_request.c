@@ -394,6 +394,7 @@ code_attach(struct codec *c, struct reattach *a)
     CODE(c, s->charged_bytes);
     CODE(c, s->frames_sent);
     CODE(c, s->bytes_sent);
+    CODE_ID(c, s->browsed);
     code_identity(c, &a->identity);
     code_blob(c, &a->selector);
     CODE_UP_TO(c, a->exclusions.count, REATTACH_EXCLUSIONS_MAX);

@@ -339,6 +339,8 @@ code_delivery(struct codec *c, struct delivery *d)
         code_rpc_seq(c, &d->rpc);
     CODE(c, d->deliveries);
     CODE(c, d->was_acquired);
+    if (CODE(c, d->is_browsed))
+        CODE_ID(c, d->position);
     if (d->has_dead_letter)
         code_dead_letter(c, &((struct dead_delivery *)(void *)d)->dead_letter);
     code_body(c, form, &d->id, &d->body, &d->fields);
@@ -377,6 +379,7 @@ code_down(struct codec *c, struct rpc_msg *rpc)
         code_push(c, complete);
     } else if (rpc->kind == RPC_DRAINED) {
         CODE(c, ((struct drained *)complete)->drain);
+        CODE(c, ((struct drained *)complete)->code);
     } else if (rpc->kind == RPC_CLOSE) {
         CODE(c, rpc->is_revoked);
     } else if (rpc->kind == RPC_REVOCATION) {

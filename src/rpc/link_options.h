@@ -29,6 +29,8 @@ enum link_option {
     LINK_JMS_TOPICS = 1 << 8,
 
     /* The remaining options do not depend on the form of the address. */
+    /* The link is a browser, which receives copies of messages (broker/browser.h). */
+    LINK_IS_BROWSER = 1 << 13,
     /* The link has created its temporary queue or topic (broker/temporary.h). */
     LINK_CREATES_NODE = 1 << 14,
     /* For a connection's registration (broker/connection.h), no other connection may have the

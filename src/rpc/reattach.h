@@ -27,6 +27,8 @@ struct reattach_state {
     uint64_t last_event;
     struct uuid session; /* The session id of a consumer. */
     struct credit_fields credit;
+    struct uuid
+        browsed; /* For a browser, the `position` of its last delivery, or zero. */
     /* The number of deliveries passed to the client's connection. charged_bytes is the
      * sum of their charge_bytes. */
     uint64_t delivered;

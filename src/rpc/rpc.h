@@ -590,6 +590,10 @@ struct delivery {
     /* True if the message has returned to the queue from an earlier delivery, even from one
      * that did not count. Set only for links with the option LINK_STANDARD_OUTCOMES. */
     bool was_acquired;
+    /* True for a copy that is sent to a browser. is_presettled is then also set, although the
+     * message stays in its queue. `position` is the browser's new position (broker/browser.h). */
+    bool is_browsed;
+    struct uuid position;
     /* An owned reference to the body, message key, attributes and envelope, in that
      * order. */
     struct blob *body;
@@ -642,6 +646,9 @@ struct drained {
     struct rpc_msg rpc;
     /* The credit_fields.drain value of the drain request that has completed. */
     uint64_t drain;
+    /* If not 0, the error code with which a browser must be detached because its queue cannot be
+     * read. */
+    uint16_t code;
 };
 
 struct push {

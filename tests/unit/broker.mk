@@ -3,6 +3,7 @@ check_PROGRAMS += tests/unit/test-broker
 tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/main.c tests/unit/broker/suites.h \
 	tests/unit/broker/api_helpers.c tests/unit/broker/api_helpers.h \
+	tests/unit/broker/segment_helpers.c tests/unit/broker/segment_helpers.h \
 	tests/unit/broker/model.c tests/unit/broker/model.h \
 	tests/unit/broker/model_events.c \
 	tests/unit/broker/news.c tests/unit/broker/news.h \
@@ -10,6 +11,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_audit.c \
 	tests/unit/broker/test_batch.c \
 	tests/unit/broker/test_bounds.c \
+	tests/unit/broker/test_browser.c \
 	tests/unit/broker/test_bulk.c \
 	tests/unit/broker/test_api.c \
 	tests/unit/broker/test_clock.c \

@@ -284,7 +284,7 @@ static void
 on_broker_event(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rpc)
 {
     if (rpc->kind == RPC_DRAINED)
-        amqp_drained(a, link, CONTAINER_OF(rpc, struct drained, rpc)->drain);
+        amqp_drained(a, link, CONTAINER_OF(rpc, struct drained, rpc));
     else if (rpc->kind == RPC_REVOCATION)
         amqp_revoke(a, link, &CONTAINER_OF(rpc, struct revocation, rpc)->id);
     else if (rpc->kind == RPC_CLOSE && rpc->is_revoked)

@@ -20,6 +20,7 @@
 #define RECEIVE_SECOND 1
 
 #define ENCODED_MOVE "\xa3\x04move" /* The symbol "move". */
+#define ENCODED_COPY "\xa3\004copy" /* The symbol "copy". */
 
 /* Parses an attach performative. Returns the field cursor, in which is_bad is set if a
  * field was invalid. */
@@ -66,8 +67,10 @@ reply_terminus(const struct amqp_link *link, const struct amqp_attach *attach)
     if (link->is_coordinator)
         t.capabilities = AMQP_CAP_LOCAL_TRANSACTIONS | AMQP_CAP_MULTI_TXNS_PER_SSN |
                          AMQP_CAP_MULTI_SSNS_PER_TXN;
-    t.distribution_mode = (struct amqp_value){.type = AMQP_SYMBOL,
-                                              .encoded = slice_from_text(ENCODED_MOVE)};
+    t.distribution_mode = (struct amqp_value){
+        .type = AMQP_SYMBOL,
+        .encoded = slice_from_text(link->options & LINK_IS_BROWSER ? ENCODED_COPY
+                                                                   : ENCODED_MOVE)};
     if (link->options & LINK_STANDARD_OUTCOMES) {
         t.default_outcome = amqp_default_outcome(&attach->ours);
         t.outcomes = attach->ours.outcomes;
@@ -172,9 +175,10 @@ check_features(const struct amqp_link *link, const struct amqp_attach *attach)
         return AMQP_ERROR_OF("not-implemented",
                              "A dynamic node must not have an address.");
     if (t->distribution_mode.type != AMQP_NULL &&
-        link->node_request != NODE_SUBSCRIBE &&
+        link->node_request != NODE_SUBSCRIBE && !(link->options & LINK_IS_BROWSER) &&
         !amqp_is_text(&t->distribution_mode, "move"))
-        return AMQP_ERROR_OF("invalid-field", "The distribution-mode must be move.");
+        return AMQP_ERROR_OF("invalid-field", "The distribution-mode must be move, or "
+                                              "copy if the address is a plain name.");
     if (t->is_malformed)
         return AMQP_ERROR_OF("decode-error", "The source or target is malformed.");
     return AMQP_NO_ERROR;
@@ -194,6 +198,11 @@ resolve(const struct amqp_attach *attach,
         address_error = AMQP_NO_ERROR;
     link->options = ret_address->options;
     link->is_topic = ret_address->is_topic;
+    if ((link->options & LINK_BROWSING) && link->node_request == NODE_NAMED &&
+        amqp_is_text(&attach->ours.distribution_mode, "copy")) {
+        link->options |= LINK_IS_BROWSER;
+        link->is_presettled = true; /* The outcome of a copy would have no effect. */
+    }
     link->settles_second = attach->receive_mode == RECEIVE_SECOND &&
                            (link->options & LINK_ALL_SETTLE_MODES);
     struct amqp_value default_outcome = amqp_default_outcome(&attach->ours);
@@ -207,6 +216,10 @@ resolve(const struct amqp_attach *attach,
 struct amqp_error
 amqp_link_denial(const struct amqp_link *link)
 {
+    if (link->options & LINK_IS_BROWSER)
+        return AMQP_ERROR_OF(
+            "unauthorized-access",
+            "The access key may neither consume from nor inspect this queue.");
     return AMQP_ERROR_OF("unauthorized-access",
                          link->is_producer
                              ? "The access key may not publish to this queue."
@@ -220,11 +233,12 @@ amqp_link_denial(const struct amqp_link *link)
 static bool
 is_permitted(const struct amqp *a, struct amqp_link *link, struct slice name)
 {
+    uint8_t needed = link->is_producer                 ? ACCESS_PUBLISH
+                     : link->options & LINK_IS_BROWSER ? access_to_browse(name)
+                                                       : ACCESS_CONSUME;
     /* Only the broker knows the topic of a subscriber that a link looks up. */
     return link->node_request == NODE_LOOK_UP ||
-           amqp_is_permitted(a, name,
-                             link->is_producer ? ACCESS_PUBLISH : ACCESS_CONSUME,
-                             &link->verdict);
+           amqp_is_permitted(a, name, needed, &link->verdict);
 }
 
 /* Returns true if the link may create the queue `name` although a topic has that name too. SQS
@@ -276,7 +290,7 @@ send_broker_login(struct amqp *a,
     fields->verdict = link->verdict;
     fields->may_create = a->context->options.may_create;
     fields->may_share_topic_name = may_share_topic_name(a, link, attach, name);
-    fields->is_presettled = link->is_presettled;
+    fields->is_presettled = link->is_presettled && !(link->options & LINK_IS_BROWSER);
     fields->options = link->options;
     amqp_node_fill_login(a, link, attach, r->login);
     /* The selector of a topic subscriber belongs to its subscription. */

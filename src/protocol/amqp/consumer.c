@@ -126,11 +126,15 @@ amqp_deliver(struct amqp *a, struct amqp_link *link, struct delivery *d)
 }
 
 void
-amqp_drained(struct amqp *a, struct amqp_link *link, uint64_t drain)
+amqp_drained(struct amqp *a, struct amqp_link *link, const struct drained *drained)
 {
+    if (drained->code != 0) {
+        amqp_link_fail(a, link, amqp_error_of(drained->code));
+        return;
+    }
     /* The link counts as drained only if the broker's report is for the latest drain
      * request. A later flow frame from the client may have replaced the request. */
-    link->is_drained = drain == link->reported.drain;
+    link->is_drained = drained->drain == link->reported.drain;
     update(a, link);
 }
 

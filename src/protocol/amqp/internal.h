@@ -401,9 +401,10 @@ amqp_set_credit(struct amqp *a, struct amqp_link *link, uint32_t credit, bool is
 /* Queues a delivery for sending on the link. Takes ownership of d. */
 void amqp_deliver(struct amqp *a, struct amqp_link *link, struct delivery *d);
 
-/* Handles RPC_DRAINED, which reports that the broker has no more messages for the drain
- * with the given id. */
-void amqp_drained(struct amqp *a, struct amqp_link *link, uint64_t drain);
+/* Handles RPC_DRAINED, which reports that the broker has no more messages for a drain.
+ * Detaches the link if the report has an error code. */
+void
+amqp_drained(struct amqp *a, struct amqp_link *link, const struct drained *drained);
 /* Settles or discards the delivery of a message that has expired or that an
  * administrator has removed. */
 void amqp_revoke(struct amqp *a, struct amqp_link *link, const struct uuid *message);

@@ -3,6 +3,7 @@
  * Most tests page messages out themselves, so that they control the layout of the
  * segments. */
 #include "tests/unit/broker/api_helpers.h"
+#include "tests/unit/broker/segment_helpers.h"
 #include "tests/unit/broker/suites.h"
 
 #include "base/mem.h"
@@ -24,7 +25,6 @@ static struct world w;
 static struct mail_list outgoing;
 static struct uuid ids[MESSAGES_MAX];
 static uint32_t id_count;
-static uint64_t last_segment;
 
 static void
 log_in_admins(uint64_t first_conn, unsigned count)
@@ -140,8 +140,7 @@ publish(size_t body_bytes, struct message_fields fields)
     send->publish.fields.ttl_ms = fields.ttl_ms;
     send->publish.fields.delay_secs = fields.delay_secs;
     send->has_delay = true;
-    if (fields.priority != 0)
-        send->publish.fields.priority = fields.priority;
+    send->priority = fields.priority;
     call(request);
     ck_assert_uint_eq(request->code + request->results[0].code, 0);
     ids[id_count++] = request->results[0].id;
@@ -153,70 +152,6 @@ publish_many(uint32_t count, size_t body_bytes)
 {
     for (; count > 0; count--)
         publish(body_bytes, (struct message_fields){.ttl_ms = 0});
-}
-
-static uint32_t
-draw(uint64_t *seed, uint32_t below)
-{
-    *seed = *seed * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
-    return (uint32_t)(*seed >> 33) % below;
-}
-
-/* --- Paging out --- */
-
-static void
-write_segment(struct queue *q, struct message **messages, size_t count)
-{
-    struct bytes listed = {0};
-    for (size_t i = 0; i < count; i++) {
-        delay_message_leaves(leader_queue_of(q), messages[i]);
-        bytes_put(&listed, messages[i]->id.b, UUID_SIZE);
-    }
-    struct record record = {.type = RECORD_PAGE_OUT, .queue = q->number};
-    record.page_out = (struct record_page_out){
-        .segment = ++last_segment,
-        .stream = backlog_stream_of(messages[0], false),
-        .ids = slice_of(listed.data, listed.size),
-    };
-    batch_begin(w.b, false);
-    scan_windows_before_page_out(w.b, q, &record.page_out);
-    struct backlog_segment *g = backlog_page_out(w.state, q, &record.page_out);
-    batch_add(w.b, NULL, &record);
-    g->leader.append_batch = batch_open_number(w.b);
-    bytes_fini(&listed);
-}
-
-/* Pages out the queue's waiting messages and dead letters to segments of at most
- * per_segment messages. If seed is not NULL, a random quarter stays resident and the dead
- * letters are shuffled. */
-static void
-page_out(struct queue *q, size_t per_segment, uint64_t *seed)
-{
-    static struct message *all[MESSAGES_MAX];
-    size_t count = 0;
-    for (struct message *m = waiting_first(q); m != NULL; m = waiting_next(m))
-        if (seed == NULL || draw(seed, 4) > 0)
-            all[count++] = m;
-    size_t first_dead = count;
-    for (struct tree_node *n = tree_first(&q->dead); n != NULL; n = tree_next(n)) {
-        if (seed != NULL && draw(seed, 4) == 0)
-            continue;
-        size_t at = seed == NULL
-                        ? count
-                        : first_dead + draw(seed, (uint32_t)(count - first_dead + 1));
-        all[count++] = all[at];
-        all[at] = CONTAINER_OF(n, struct message, in_ids);
-    }
-    for (size_t begin = 0, end = 0; begin < count; begin = end) {
-        struct backlog_stream stream = backlog_stream_of(all[begin], false);
-        for (; end < count && end - begin < per_segment; end++) {
-            struct backlog_stream other = backlog_stream_of(all[end], false);
-            if (!backlog_is_same_stream(&stream, &other))
-                break;
-        }
-        write_segment(q, all + begin, end - begin);
-    }
-    world_commit(&w);
 }
 
 /* --- The same history with and without paging --- */
@@ -270,21 +205,21 @@ random_admin_request(uint64_t *seed)
         ADMIN_MOVETODLQ, ADMIN_MOVETODLQ,  ADMIN_MOVETODLQ, ADMIN_DELDLQMSG,
         ADMIN_GETMSGS,   ADMIN_GETDLQMSGS, ADMIN_REDRIVE,   ADMIN_PURGE};
     enum admin_command command =
-        commands[draw(seed, sizeof commands / sizeof *commands)];
-    struct request *r = admin_request(command, &ids[draw(seed, id_count)]);
+        commands[seeded_below(seed, sizeof commands / sizeof *commands)];
+    struct request *r = admin_request(command, &ids[seeded_below(seed, id_count)]);
     struct admin_fields *f = r->admin;
-    f->count = draw(seed, 12);
-    f->is_before = draw(seed, 2) == 0;
-    f->is_open = draw(seed, 4) == 0;
+    f->count = seeded_below(seed, 12);
+    f->is_before = seeded_below(seed, 2) == 0;
+    f->is_open = seeded_below(seed, 4) == 0;
     f->is_detailed = command == ADMIN_GETDLQMSGS;
     f->bulk.scope =
-        command == ADMIN_REDRIVE ? BULK_DLQ : (enum bulk_scope)draw(seed, 3);
-    f->bulk.is_one = command == ADMIN_REDRIVE && draw(seed, 2) == 0;
-    f->bulk.is_dry = draw(seed, 2) == 0;
-    f->bulk.has_after = draw(seed, 2) == 0;
-    f->bulk.after = ids[draw(seed, id_count)];
-    f->bulk.key_size = command != ADMIN_GETMSGS && draw(seed, 2) == 0;
-    f->bulk.key[0] = (uint8_t)('a' + draw(seed, 3));
+        command == ADMIN_REDRIVE ? BULK_DLQ : (enum bulk_scope)seeded_below(seed, 3);
+    f->bulk.is_one = command == ADMIN_REDRIVE && seeded_below(seed, 2) == 0;
+    f->bulk.is_dry = seeded_below(seed, 2) == 0;
+    f->bulk.has_after = seeded_below(seed, 2) == 0;
+    f->bulk.after = ids[seeded_below(seed, id_count)];
+    f->bulk.key_size = command != ADMIN_GETMSGS && seeded_below(seed, 2) == 0;
+    f->bulk.key[0] = (uint8_t)('a' + seeded_below(seed, 3));
     return r;
 }
 
@@ -344,17 +279,21 @@ run_history(uint64_t seed, enum paging paging)
     uint64_t paging_seed = seed;
     begin(paging == PAGING_BY_PAGER ? 2048 : 0);
     for (int i = 0; i < 90; i++) {
-        uint8_t priority = (uint8_t)(1 + draw(&seed, 3));
-        uint32_t delay_secs = draw(&seed, 8) == 0 ? 100000 - draw(&seed, 100) : 0;
-        publish(1 + draw(&seed, 50), (struct message_fields){.priority = priority,
-                                                             .delay_secs = delay_secs});
+        uint8_t priority = (uint8_t)(1 + seeded_below(&seed, 3));
+        uint32_t delay_secs =
+            seeded_below(&seed, 8) == 0 ? 100000 - seeded_below(&seed, 100) : 0;
+        publish(
+            1 + seeded_below(&seed, 50),
+            (struct message_fields){.priority = priority, .delay_secs = delay_secs});
     }
     for (int i = 0; i < 120; i++) {
-        if (paging == PAGING_RANDOM && draw(&paging_seed, 3) == 0)
-            page_out(world_queue(&w), 1 + draw(&paging_seed, 20), &paging_seed);
+        if (paging == PAGING_RANDOM && seeded_below(&paging_seed, 3) == 0)
+            segments_page_out(&w, world_queue(&w), 1 + seeded_below(&paging_seed, 20),
+                              &paging_seed);
         if (i % 40 == 39) {
-            struct task_spec spec = {.kind = TASK_REDRIVE, .max = draw(&seed, 3)};
-            spec.key = slice_from_text(draw(&seed, 2) == 0 ? "a" : "");
+            struct task_spec spec = {.kind = TASK_REDRIVE,
+                                     .max = seeded_below(&seed, 3)};
+            spec.key = slice_from_text(seeded_below(&seed, 2) == 0 ? "a" : "");
             run_task("demo", spec, &out);
         } else {
             struct request *r = run_random_admin(&seed);
@@ -393,7 +332,7 @@ END_TEST
 START_TEST(later_requests_of_a_connection_wait_behind_a_search)
 {
     publish_many(3, 10);
-    page_out(world_queue(&w), 10, NULL);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
     struct request *requests[] = {
         admin_request(ADMIN_DELMSG, &ids[1]), admin_request(ADMIN_GETLIVESTATS, NULL),
         admin_request(ADMIN_GETMSG, &ids[1]), admin_request(ADMIN_GETMSG, &ids[2])};
@@ -414,7 +353,7 @@ END_TEST
 START_TEST(a_disconnect_or_a_failover_frees_a_parked_request)
 {
     publish_many(3, 10);
-    page_out(world_queue(&w), 10, NULL);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
     world_send(&w, admin_request(ADMIN_DELMSG, &ids[1]));
     world_send(&w, admin_request(ADMIN_DELMSG, &ids[2]));
     if (_i == 0)
@@ -433,7 +372,7 @@ START_TEST(an_operator_request_is_rejected_if_its_queue_is_deleted_meanwhile)
 {
     uint64_t batch;
     publish_many(3, 10);
-    page_out(world_queue(&w), 10, NULL);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
     struct request *r = admin_request(ADMIN_GETMSG, &ids[1]);
     r->rpc.conn = 77;
     ck_assert_int_eq(broker_admin_request(w.b, slice_from_text("demo"), r), ST_OK);
@@ -449,7 +388,7 @@ END_TEST
 START_TEST(an_unreadable_segment_is_an_error_and_not_a_missing_message)
 {
     publish_many(3, 10);
-    page_out(world_queue(&w), 10, NULL);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
     w.files[0].is_unavailable = true;
     ck_assert_uint_eq(admin_code(ADMIN_GETMSG, &ids[1]), FAILURE_BACKLOG_READ);
     w.files[0].is_unavailable = false;
@@ -462,7 +401,7 @@ START_TEST(a_slow_search_fails_and_its_retry_continues_it)
 {
     struct rpc_msg *reply = NULL;
     publish_many(150, 40000);
-    page_out(world_queue(&w), 150, NULL);
+    segments_page_out(&w, world_queue(&w), 150, NULL);
     struct request *r = admin_request(ADMIN_GETMSG, &ids[149]);
     world_send(&w, r);
     for (int ms = 0; reply == NULL; ms += 500) {
@@ -488,12 +427,12 @@ START_TEST(a_search_finds_a_message_that_is_paged_out_meanwhile)
     struct queue *q = world_queue(&w);
     struct message *outer[] = {queue_message(q, &ids[0]), queue_message(q, &ids[2])};
     struct message *inner = queue_message(q, &ids[1]);
-    write_segment(q, outer, 2);
+    segments_write(&w, q, outer, 2);
     struct request *r = admin_request(ADMIN_PURGE, NULL);
     r->admin->bulk.key_size = 1;
     r->admin->bulk.key[0] = 'b';
     world_send(&w, r);
-    write_segment(q, &inner, 1);
+    segments_write(&w, q, &inner, 1);
     ck_assert_ptr_eq(await_rpc(), r);
     ck_assert_uint_eq(r->reply.number, 1);
     ck_assert_uint_eq(q->counts.messages, 2);
@@ -506,7 +445,7 @@ START_TEST(concurrent_searches_share_one_read_rate_and_all_finish)
 {
     enum { CLIENTS = WINDOW_SLOTS, FIRST_CONN = 100 };
     publish_many(150, 40000);
-    page_out(world_queue(&w), 150, NULL);
+    segments_page_out(&w, world_queue(&w), 150, NULL);
     log_in_admins(FIRST_CONN, CLIENTS);
     for (unsigned i = 0; i < CLIENTS; i++) {
         struct request *r = admin_request(ADMIN_GETMSG, &ids[149 - i]);
@@ -531,7 +470,7 @@ END_TEST
 START_TEST(a_memory_shortage_rejects_a_move_from_disk_but_not_a_delete)
 {
     publish_many(4, 10);
-    page_out(world_queue(&w), 10, NULL);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
     publish_many(1, 10);
     if (_i == 0)
         w.b->has_memory_pressure = true;
@@ -552,7 +491,7 @@ START_TEST(a_list_spans_windows_and_reads_a_sorted_backlog_about_once)
     const bool is_before = _i == 1;
     const uint32_t total = 330;
     publish_many(total, 40000);
-    page_out(world_queue(&w), 140, NULL);
+    segments_page_out(&w, world_queue(&w), 140, NULL);
     for (uint32_t done = 0; done < total;) {
         const struct uuid *from = &ids[is_before ? total - done : done - (done > 0)];
         struct request *r = admin_request(ADMIN_GETMSGS, done == 0 ? NULL : from);
@@ -575,7 +514,7 @@ START_TEST(sqs_inspection_visits_all_messages_and_wraps_around)
 {
     uint64_t seed = 1;
     publish_many(12, 10);
-    page_out(world_queue(&w), 3, &seed);
+    segments_page_out(&w, world_queue(&w), 3, &seed);
     for (uint32_t at = 0; at < 24; at += 4) {
         struct api_request *request = demo_request(API_RECEIVE, 2, 4);
         request->flags = API_BROWSES;
@@ -625,7 +564,7 @@ START_TEST(a_late_delete_removes_a_paged_out_message)
 {
     struct api_receipt_handle handle = expire_three_leases();
     struct api_receipt_handle forged = {handle.id, handle.lease + 1};
-    page_out(world_queue(&w), 10, NULL);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
     ck_assert_uint_eq(delete_late(forged), FAILURE_NO_LEASE);
     ck_assert_uint_eq(world_queue(&w)->totals.paged_in, 0);
     ck_assert_uint_eq(delete_late(handle), 0);
@@ -637,7 +576,7 @@ END_TEST
 START_TEST(an_abandoned_search_does_not_delay_the_next_handle)
 {
     struct api_receipt_handle handle = expire_three_leases();
-    page_out(world_queue(&w), 10, NULL);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
     broker_handle(w.b, &delete_request((struct api_receipt_handle){ids[0], 1}, 4)->rpc);
     broker_handle(w.b, &world_signal(RPC_CLOSED, 4)->rpc);
     uint64_t start_ms = w.now_ms;
@@ -654,7 +593,7 @@ START_TEST(a_late_delete_of_a_paged_out_dead_letter_fails)
     if (_i == 1)
         set_setting(&w, SETTING_DEAD_LETTER_QUEUE, named("dlq")->number);
     struct api_receipt_handle handle = expire_three_leases();
-    page_out(named(_i == 1 ? "dlq" : "demo"), 10, NULL);
+    segments_page_out(&w, named(_i == 1 ? "dlq" : "demo"), 10, NULL);
     ck_assert_uint_eq(w.state->messages_bytes, 0);
     ck_assert_uint_eq(delete_late(handle), FAILURE_NO_LEASE);
 }
@@ -663,7 +602,7 @@ END_TEST
 START_TEST(a_handle_causes_a_read_only_if_a_lease_may_have_existed)
 {
     publish_many(3, 10);
-    page_out(world_queue(&w), 10, NULL);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
     struct api_receipt_handle handle = {ids[1], 1}, forged = handle;
     forged.id.b[UUID_SIZE - 1] ^= 1;
     ck_assert_uint_eq(delete_late(forged), FAILURE_GONE);
@@ -680,7 +619,7 @@ START_TEST(forged_handles_are_bounded_and_do_not_delay_an_admin)
     (void)receive(&w);
     world_tick(&w, 60000);
     publish_many(50, 40000);
-    page_out(world_queue(&w), 100, NULL);
+    segments_page_out(&w, world_queue(&w), 100, NULL);
     for (uint32_t i = 0; i < count; i++) {
         struct api_receipt_handle forged = {ids[1 + i % 49], 1};
         forged.id.b[UUID_SIZE - 1] ^= (uint8_t)(1 + i / 49);
@@ -704,7 +643,7 @@ START_TEST(stale_handles_walk_a_large_manifest_at_a_limited_rate)
 {
     enum { REQUESTS = 50 };
     publish_many(1000, 10);
-    page_out(world_queue(&w), 1, NULL);
+    segments_page_out(&w, world_queue(&w), 1, NULL);
     w.state->max_untracked_id = ids[999]; /* Loading a snapshot has this effect. */
     struct api_receipt_handle stale = {ids[500], 1};
     stale.id.b[UUID_SIZE - 1] ^= 1;
@@ -732,7 +671,7 @@ START_TEST(only_one_search_for_handles_holds_more_than_a_window)
     for (unsigned i = 0; i < API_ENTRIES; i++)
         (void)receive(&w);
     world_tick(&w, 60000);
-    page_out(world_queue(&w), 8, NULL);
+    segments_page_out(&w, world_queue(&w), 8, NULL);
     ck_assert_uint_eq(world_queue(&w)->counts.paged, id_count);
     w.state->max_untracked_id = ids[API_ENTRIES - 1];
     for (unsigned k = 0; k < 2; k++) {
@@ -764,7 +703,7 @@ START_TEST(a_purge_drops_segments_without_reading_them)
 {
     publish_many(30, 10);
     ck_assert_uint_eq(admin_code(ADMIN_MOVETODLQ, &ids[7]), 0);
-    page_out(world_queue(&w), 4, NULL);
+    segments_page_out(&w, world_queue(&w), 4, NULL);
     struct api_request *request = call(demo_request(API_PURGE, 2, 0));
     ck_assert_uint_eq(request->code, 0);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1); /* The dead letter. */
@@ -777,7 +716,7 @@ END_TEST
 START_TEST(a_purge_spares_newer_messages_in_the_same_segment)
 {
     publish_many(10, 10);
-    page_out(world_queue(&w), 4, NULL);
+    segments_page_out(&w, world_queue(&w), 4, NULL);
     struct bulk bulk = {.states = BULK_STATE_WAITING, .has_last = true, .last = ids[5]};
     struct bulk_result result = {.has_more = true};
     uint64_t count = 0;
@@ -811,7 +750,7 @@ START_TEST(retention_drops_expired_segments_and_searches_the_partly_expired_one)
             ck_assert_uint_eq(admin_code(ADMIN_MOVETODLQ, &ids[i]), 0);
         world_tick(&w, 1000);
     }
-    page_out(world_queue(&w), 4, NULL);
+    segments_page_out(&w, world_queue(&w), 4, NULL);
     world_tick(&w, 93500);
     struct api_queue info = queue_attributes();
     ck_assert_uint_eq(is_dead ? info.dead : info.waiting, 6);
@@ -825,7 +764,7 @@ START_TEST(a_segment_is_read_again_only_when_another_message_expires)
     publish(10, (struct message_fields){.ttl_ms = 0});
     publish(10, (struct message_fields){.ttl_ms = 300000});
     publish(10, (struct message_fields){.ttl_ms = 1000});
-    page_out(world_queue(&w), 10, NULL);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
     uint64_t size_bytes = world_queue(&w)->counts.segment_bytes;
     for (int secs = 20; secs <= 320; secs += 20) {
         world_tick(&w, 20000);
@@ -840,7 +779,7 @@ START_TEST(a_large_queue_is_searched_slowly_for_expired_messages)
 {
     for (int i = 0; i < 100; i++)
         publish(40000, (struct message_fields){.ttl_ms = i % 10 == 9 ? 1000 : 0});
-    page_out(world_queue(&w), 50, NULL);
+    segments_page_out(&w, world_queue(&w), 50, NULL);
     world_tick(&w, 20000);
     advance(400);
     ck_assert_uint_lt(w.read_bytes, 2500000);
@@ -859,7 +798,7 @@ START_TEST(counters_and_ages_include_paged_out_messages)
     world_tick(&w, 5000);
     for (int i = 0; i < 3; i++)
         publish(10, (struct message_fields){.delay_secs = 900});
-    page_out(world_queue(&w), 3, NULL);
+    segments_page_out(&w, world_queue(&w), 3, NULL);
     struct api_queue info = queue_attributes();
     ck_assert(info.waiting == 3 && info.delayed == 3 && info.dead == 1);
     broker_queue_live(w.b, q, &live);
@@ -894,8 +833,8 @@ START_TEST(a_filtered_task_survives_a_failover_and_pages_in_only_matches)
     const uint32_t total = 12000;
     const char *name = make_dead_letters(spec.kind, total);
     uint64_t seed = 1;
-    page_out(named(name), 3000, &seed);
-    page_out(named(name), 3000, NULL);
+    segments_page_out(&w, named(name), 3000, &seed);
+    segments_page_out(&w, named(name), 3000, NULL);
     ck_assert_uint_eq(broker_start_task(w.b, named(name), &spec), 0);
     for (int ms = 0; task_running(named(name), spec.kind) != NULL; ms++) {
         ck_assert_int_lt(ms, WAIT_MAX_MS);
@@ -921,7 +860,7 @@ START_TEST(a_new_leader_keeps_the_count_and_the_text_filter_of_a_redrive)
 {
     const struct slice text = slice_from_text(_i == 0 ? "" : "no such reason");
     const struct task_spec spec = {.kind = TASK_REDRIVE, .max = 2, .text = &text};
-    page_out(named(make_dead_letters(TASK_REDRIVE, 5)), 10, NULL);
+    segments_page_out(&w, named(make_dead_letters(TASK_REDRIVE, 5)), 10, NULL);
     ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &spec), 0);
     world_commit(&w);
     world_fail_over(&w);
@@ -935,7 +874,7 @@ END_TEST
 START_TEST(a_move_pages_in_no_more_than_its_target_accepts)
 {
     const struct task_spec spec = {.kind = TASK_MOVE};
-    page_out(named(make_dead_letters(TASK_MOVE, 20)), 10, NULL);
+    segments_page_out(&w, named(make_dead_letters(TASK_MOVE, 20)), 10, NULL);
     set_setting(&w, SETTING_MAX_MESSAGES, 5);
     ck_assert_uint_eq(broker_start_task(w.b, named("dlq"), &spec), 0);
     advance(500);
@@ -947,7 +886,7 @@ END_TEST
 START_TEST(a_task_fails_if_a_segment_remains_unreadable)
 {
     const struct task_spec spec = {.kind = TASK_REDRIVE};
-    page_out(named(make_dead_letters(TASK_REDRIVE, 5)), 10, NULL);
+    segments_page_out(&w, named(make_dead_letters(TASK_REDRIVE, 5)), 10, NULL);
     w.files[0].is_unavailable = true;
     ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &spec), 0);
     for (int ms = 0; task_running(world_queue(&w), TASK_REDRIVE) != NULL; ms += 500) {

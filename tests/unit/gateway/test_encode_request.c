@@ -409,6 +409,7 @@ START_TEST(a_reattach_round_trips)
                                                  2,
                                                  ID(5),
                                                  {3, 4},
+                                                 {{9, 8}},
                                                  50,
                                                  6,
                                                  7,

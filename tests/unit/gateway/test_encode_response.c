@@ -404,6 +404,8 @@ delivery_of(bool is_presettled)
          true,
          is_presettled,
          true,
+         is_presettled,
+         is_presettled ? id : (struct uuid){{0}},
          body,
          fields,
          25,
@@ -422,6 +424,8 @@ expect_delivery(struct dead_delivery sample)
     ck_assert(decoded->has_id && uuid_compare(&decoded->id, &id) == 0);
     ck_assert(decoded->is_presettled == original->is_presettled &&
               decoded->was_acquired && decoded->deliveries == 25);
+    ck_assert(decoded->is_browsed == original->is_browsed &&
+              uuid_compare(&decoded->position, &original->position) == 0);
     ck_assert_uint_eq(decoded->charge_bytes, original->charge_bytes);
     ck_assert_mem_eq(&decoded->fields, &original->fields, sizeof fields);
     ck_assert(slice_equal(blob_slice(decoded->body), blob_slice(body)));
@@ -467,7 +471,7 @@ END_TEST
 START_TEST(all_other_pushes_round_trip)
 {
     struct revocation revocation = {{.kind = RPC_REVOCATION}, id, REVOKED_TIMED_OUT};
-    struct drained drained = {{.kind = RPC_DRAINED}, UINT64_MAX};
+    struct drained drained = {{.kind = RPC_DRAINED}, UINT64_MAX, 0};
     struct push push = {{.kind = RPC_PUSH}, .live = {1, [STATS_COLUMNS - 1] = 2}};
     struct revocation *n = push_round_trip(&revocation.rpc);
     struct drained *d = push_round_trip(&drained.rpc);
