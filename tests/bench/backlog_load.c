@@ -21,13 +21,11 @@
  * rejected, a body is wrong, a message arrives twice, or nothing happens for two minutes. */
 #include "base/limits.h"
 #include "base/mem.h"
-#include "client/connect.h"
-#include "client/wsclient.h"
 #include "ctl/cli/interrupt.h"
+#include "tests/bench/load.h"
 
 #include <fcntl.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -35,10 +33,8 @@
 #include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
-#define STALL_MS     120000
 #define HEADER_BYTES 32 /* The start of a body: two numbers of 16 digits each. */
 #define SAMPLES_MAX  (1u << 20)
 #define TENTHS       10
@@ -69,53 +65,10 @@ struct load {
 };
 
 static void
-require(bool is_so, const char *fault, struct slice detail)
-{
-    if (is_so)
-        return;
-    (void)fprintf(stderr, "backlog-load: %s: %.*s\n", fault, (int)MIN(detail.size, 300),
-                  (const char *)detail.data);
-    exit(1);
-}
-
-static uint64_t
-wall_us(void)
-{
-    struct timespec t;
-    (void)clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
-
-/* Returns the position after `text` in the first bytes of the frame, or NULL. */
-static const uint8_t *
-after(struct slice frame, const char *text)
-{
-    const uint8_t *at = memmem(frame.data, MIN(frame.size, 200), text, strlen(text));
-    return at == NULL ? NULL : at + strlen(text);
-}
-
-static void
 send_text(struct load *l, struct wsclient *client)
 {
     wsclient_send(client, slice_of(l->text.data, l->text.size), true);
     bytes_clear(&l->text);
-}
-
-static void
-put_number(struct load *l, uint64_t number)
-{
-    uint8_t *out = bytes_extend(&l->text, HEADER_BYTES / 2);
-    for (int i = HEADER_BYTES / 2; i-- > 0; number /= 10)
-        out[i] = (uint8_t)('0' + number % 10);
-}
-
-static uint64_t
-get_number(const uint8_t *digits)
-{
-    uint64_t number = 0;
-    for (int i = 0; i < HEADER_BYTES / 2; i++)
-        number = 10 * number + (uint64_t)(digits[i] - '0');
-    return number;
 }
 
 /* --- Publishing --- */
@@ -137,8 +90,8 @@ publish(struct load *l, uint64_t number)
 {
     uint64_t delay = delay_secs(l, number);
     bytes_put_text(&l->text, "{\"body\":\"");
-    put_number(l, number);
-    put_number(l, l->now_us / 1000 + 1000 * delay);
+    load_put_number(&l->text, number);
+    load_put_number(&l->text, l->now_us / 1000 + 1000 * delay);
     bytes_put(&l->text, l->filler, l->size - HEADER_BYTES);
     if (l->keys > 0) {
         bytes_put_text(&l->text, "\",\"publisherkey\":\"k");
@@ -169,7 +122,7 @@ fill_window(struct load *l)
 static void
 handle_confirm(struct load *l, struct slice frame)
 {
-    require(after(frame, "\"Success.\"") != NULL, "a publish was rejected", frame);
+    require(load_after(frame, "\"Success.\"") != NULL, "a publish was rejected", frame);
     l->tenth_us[l->confirmed++ * TENTHS / l->publish] = l->now_us - l->begin_us;
     if (l->window == 1 && l->sample_count < SAMPLES_MAX)
         l->samples[l->sample_count++] = (uint32_t)(l->now_us - l->sent_us);
@@ -183,8 +136,8 @@ check_body(struct load *l, struct slice frame, const uint8_t *body)
     require(body + l->size < slice_end(frame) && body[l->size] == '"' &&
                 memcmp(body + HEADER_BYTES, l->filler, l->size - HEADER_BYTES) == 0,
             "a body is wrong", frame);
-    uint64_t number = get_number(body);
-    uint64_t due_ms = get_number(body + HEADER_BYTES / 2);
+    uint64_t number = load_get_number(body);
+    uint64_t due_ms = load_get_number(body + LOAD_NUMBER_BYTES);
     uint64_t now_ms = l->now_us / 1000;
     uint8_t bit = (uint8_t)(1u << number % 8);
     require(number / 8 < l->seen_bytes, "a message was never published", frame);
@@ -199,9 +152,10 @@ check_body(struct load *l, struct slice frame, const uint8_t *body)
 static void
 handle_delivery(struct load *l, struct slice frame)
 {
-    const uint8_t *body = after(frame, "\"body\":\"");
+    const uint8_t *body = load_after(frame, "\"body\":\"");
     if (body == NULL) {
-        require(after(frame, "\"Success.\"") != NULL, "an ack was rejected", frame);
+        require(load_after(frame, "\"Success.\"") != NULL, "an ack was rejected",
+                frame);
         l->acked++;
         return;
     }
@@ -212,39 +166,12 @@ handle_delivery(struct load *l, struct slice frame)
     check_body(l, frame, body);
     bytes_put_text(&l->text,
                    l->reject ? "{\"ack\":0,\"id\":\"" : "{\"ack\":1,\"id\":\"");
-    bytes_put(&l->text, after(frame, "\"id\":\""), 36);
+    bytes_put(&l->text, load_after(frame, "\"id\":\""), 36);
     bytes_put_text(&l->text, "\"}");
     send_text(l, l->subscriber);
 }
 
 /* --- Connections --- */
-
-static struct wsclient *
-log_in(struct load *l, char **argv, const char *login)
-{
-    struct connect_options where = {
-        .urls = argv[1], .ca = argv[2], .timeout_ms = STALL_MS};
-    struct wsclient *client = NULL;
-    struct slice reply = slice_from_text("no reply");
-    enum status status = connect_any(&where, &l->text, &client);
-    require(status == ST_OK, "no connection", slice_of(l->text.data, l->text.size));
-    bytes_clear(&l->text);
-    wsclient_send(client, slice_from_text(login), true);
-    status = wsclient_wait(client, STALL_MS, &reply);
-    require(status == ST_OK && after(reply, "\"Success.\"") != NULL, "the login failed",
-            reply);
-    return client;
-}
-
-static struct pollfd
-flush(struct wsclient *client)
-{
-    if (client == NULL)
-        return (struct pollfd){.fd = -1};
-    bool has_output = wsclient_flush(client) == ST_AGAIN;
-    return (struct pollfd){wsclient_fd(client), has_output ? POLLIN | POLLOUT : POLLIN,
-                           0};
-}
 
 static void
 receive(struct load *l,
@@ -254,7 +181,7 @@ receive(struct load *l,
     struct slice frame;
     enum status status = ST_AGAIN;
     while (client != NULL && (status = wsclient_receive(client, &frame)) == ST_OK) {
-        l->progress_us = l->now_us = wall_us();
+        l->progress_us = l->now_us = load_wall_us();
         handle(l, frame);
     }
     require(status != ST_CLOSED, "the server closed a connection", slice_from_text(""));
@@ -263,7 +190,7 @@ receive(struct load *l,
 static void
 run(struct load *l)
 {
-    l->begin_us = l->progress_us = l->now_us = wall_us();
+    l->begin_us = l->progress_us = l->now_us = load_wall_us();
     while (l->confirmed < l->publish || l->acked < l->consume) {
         /* After the last ack or a signal, only the pending requests are completed. */
         if (interrupt_is_pending() || (l->consume > 0 && l->acked == l->consume)) {
@@ -271,33 +198,17 @@ run(struct load *l)
             l->consume = l->received;
         }
         fill_window(l);
-        struct pollfd fds[2] = {flush(l->publisher), flush(l->subscriber)};
+        struct pollfd fds[2] = {load_flush(l->publisher), load_flush(l->subscriber)};
         (void)poll(fds, 2, l->rate > 0 ? 1 : 10);
         receive(l, l->publisher, handle_confirm);
         receive(l, l->subscriber, handle_delivery);
-        l->now_us = wall_us();
-        require(l->now_us < l->progress_us + 1000 * (STALL_MS + 1000 * l->lead),
+        l->now_us = load_wall_us();
+        require(l->now_us < l->progress_us + 1000 * (LOAD_STALL_MS + 1000 * l->lead),
                 "the load has stalled", slice_from_text("no frame for two minutes"));
     }
 }
 
 /* --- Options and results --- */
-
-static const char *
-option(char **argv, const char *name)
-{
-    for (char **arg = argv + 3; *arg != NULL; arg++)
-        if (strncmp(*arg, name, strlen(name)) == 0 && (*arg)[strlen(name)] == '=')
-            return *arg + strlen(name) + 1;
-    return NULL;
-}
-
-static uint64_t
-number_option(char **argv, const char *name, uint64_t fallback)
-{
-    const char *text = option(argv, name);
-    return text == NULL ? fallback : strtoull(text, NULL, 10);
-}
 
 static void
 map_seen(struct load *l, const char *path)
@@ -336,38 +247,34 @@ int
 main(int argc, char **argv)
 {
     static struct load l;
-    struct slice ignored;
     require(argc > 3, "usage",
             slice_from_text("see the first lines of backlog_load.c"));
-    l.size = MAX(number_option(argv, "size", 0), HEADER_BYTES);
-    l.first = number_option(argv, "first", 0);
-    l.publish = number_option(argv, "publish", 0);
-    l.consume = number_option(argv, "consume", 0);
-    l.window = number_option(argv, "window", 1000);
-    l.ahead = number_option(argv, "ahead", 0);
-    l.rate = number_option(argv, "rate", 0);
-    l.keys = number_option(argv, "keys", 0);
-    l.reject = number_option(argv, "reject", 0);
-    l.lead = number_option(argv, "lead", 0);
-    l.spread = number_option(argv, "spread", 0);
+    l.size = MAX(load_number_option(argv, "size", 0), HEADER_BYTES);
+    l.first = load_number_option(argv, "first", 0);
+    l.publish = load_number_option(argv, "publish", 0);
+    l.consume = load_number_option(argv, "consume", 0);
+    l.window = load_number_option(argv, "window", 1000);
+    l.ahead = load_number_option(argv, "ahead", 0);
+    l.rate = load_number_option(argv, "rate", 0);
+    l.keys = load_number_option(argv, "keys", 0);
+    l.reject = load_number_option(argv, "reject", 0);
+    l.lead = load_number_option(argv, "lead", 0);
+    l.spread = load_number_option(argv, "spread", 0);
     l.filler = mem_alloc(l.size);
     for (uint64_t i = 0; i < l.size; i++)
         l.filler[i] = (char)('a' + i % 26);
     (void)signal(SIGPIPE, SIG_IGN);
     interrupt_catch();
     if (l.publish > 0)
-        l.publisher = log_in(&l, argv, option(argv, "publisher"));
+        l.publisher = load_log_in(argv[1], argv[2], load_option(argv, "publisher"));
     if (l.consume > 0) {
-        map_seen(&l, option(argv, "seen"));
-        l.subscriber = log_in(&l, argv, option(argv, "subscriber"));
+        map_seen(&l, load_option(argv, "seen"));
+        l.subscriber = load_log_in(argv[1], argv[2], load_option(argv, "subscriber"));
     }
     run(&l);
     print_results(&l);
-    if (l.subscriber != NULL) {
-        wsclient_send(l.subscriber, slice_from_text("{\"logout\":true}"), true);
-        while (wsclient_wait(l.subscriber, STALL_MS, &ignored) == ST_OK)
-            continue;
-    }
+    if (l.subscriber != NULL)
+        load_log_out(l.subscriber);
     wsclient_free(l.publisher);
     wsclient_free(l.subscriber);
     return 0;

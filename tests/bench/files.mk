@@ -22,14 +22,23 @@ tests_bench_bench_filters_LDADD = $(BROKER_LIBS)
 
 # The load generator for backlog.mjs.
 check_PROGRAMS += tests/bench/backlog-load
-tests_bench_backlog_load_SOURCES = tests/bench/backlog_load.c
+tests_bench_backlog_load_SOURCES = tests/bench/backlog_load.c tests/bench/load.c tests/bench/load.h
 tests_bench_backlog_load_LDADD = $(CTL_LIBS)
+
+# The load generator and the minimal cluster for throughput.mjs.
+check_PROGRAMS += tests/bench/throughput-load tests/bench/bench-floor
+tests_bench_throughput_load_SOURCES = tests/bench/throughput_load.c tests/bench/load.c tests/bench/load.h
+tests_bench_throughput_load_LDADD = $(CTL_LIBS)
+tests_bench_bench_floor_SOURCES = tests/bench/floor.c tests/bench/load.c tests/bench/load.h
+tests_bench_bench_floor_LDADD = $(CTL_LIBS)
 
 # Runs the benchmarks in about 20 minutes, or in three with BENCH=--short. The machine should otherwise be idle.
 .PHONY: bench
-bench: all tests/bench/bench-message tests/bench/bench-leases tests/bench/bench-fanout tests/bench/bench-filters tests/drills/topic-load
+bench: all tests/bench/bench-message tests/bench/bench-leases tests/bench/bench-fanout tests/bench/bench-filters tests/drills/topic-load \
+		tests/bench/throughput-load tests/bench/bench-floor
 	tests/bench/bench-message
 	HOLDFAST_BIN=$(abs_builddir) $(srcdir)/tests/bench/instructions
+	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/throughput.mjs $(if $(BENCH),--rounds 1 --seconds 2)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/growth.mjs $(BENCH)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/gaps.mjs $(if $(BENCH),5,50)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/protocols.mjs $(BENCH)
