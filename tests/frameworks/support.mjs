@@ -53,7 +53,8 @@ export class Fixture {
   }
 
   /** Starts a command in the background, and kills it when the test `t` ends. The result's waitFor(text) waits until
-   * the command has printed that text, and its stop() sends SIGTERM and waits for the command to exit. */
+   * the command has printed that text, and its count(line) returns how often the command has printed that line. Its
+   * stop() sends SIGTERM and waits for the command to exit. */
   start(t, [file, ...args], env = {}) {
     const child = spawn(file, args, { cwd: this.directory, env: { ...this.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
     const exited = once(child, "exit");
@@ -62,6 +63,7 @@ export class Fixture {
     t.after(() => child.kill("SIGKILL"));
     return {
       waitFor: (text) => until(() => (assert.ok(output.includes(text), `"${text}" is missing from:\n${output}`), true), 120000),
+      count: (line) => output.split("\n").filter((printed) => printed === line).length,
       stop: () => (child.kill(), exited),
     };
   }

@@ -1,0 +1,34 @@
+<!-- ../install compiles the program, and then runs the Quarkus plugin, which generates target/quarkus-app. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>holdfast</groupId>
+  <artifactId>quarkus</artifactId>
+  <version>0</version>
+  <dependencyManagement>
+    <dependencies>
+      <dependency>
+        <groupId>io.quarkus</groupId>
+        <artifactId>quarkus-bom</artifactId>
+        <version>3.33.2</version>
+        <type>pom</type>
+        <scope>import</scope>
+      </dependency>
+    </dependencies>
+  </dependencyManagement>
+  <dependencies>
+    <dependency>
+      <groupId>io.quarkus</groupId>
+      <artifactId>quarkus-messaging-amqp</artifactId>
+    </dependency>
+  </dependencies>
+  <build>
+    <outputDirectory>classes</outputDirectory>
+    <plugins>
+      <plugin>
+        <groupId>io.quarkus</groupId>
+        <artifactId>quarkus-maven-plugin</artifactId>
+        <version>3.33.2</version>
+      </plugin>
+    </plugins>
+  </build>
+</project>
