@@ -135,6 +135,7 @@ link_of(const struct commit *x, uint32_t i)
         .key = x->credential.key,
         .generation = x->credential.generation,
         .may_create = target->may_create,
+        .may_share_topic_name = target->may_share_topic_name,
         .options = target->options,
         .verdict = target->verdict,
     };

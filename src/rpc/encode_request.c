@@ -208,6 +208,7 @@ code_target(struct codec *c, struct transaction_target *target)
 {
     CODE_TEXT(c, target->name, target->name_size);
     CODE(c, target->may_create);
+    CODE(c, target->may_share_topic_name);
     CODE(c, target->options);
     code_verdict(c, &target->verdict);
 }

@@ -29,6 +29,7 @@ struct transaction_target {
     uint16_t name_size;
     char name[STORED_NAME_BYTES];
     bool may_create;
+    bool may_share_topic_name;
     uint16_t options;
     struct access_verdict verdict;
 };

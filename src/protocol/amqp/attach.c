@@ -241,28 +241,6 @@ is_permitted(const struct amqp *a, struct amqp_link *link, struct slice name)
            amqp_is_permitted(a, name, needed, &link->verdict);
 }
 
-/* Returns true if the link may create the queue `name` although a topic has that name too. SQS
- * and SMQ clients that use the name then reach the queue instead of the topic. The client must
- * therefore explicitly ask for a queue, and its access key must allow it to manage the topic. */
-static bool
-may_share_topic_name(const struct amqp *a,
-                     const struct amqp_link *link,
-                     const struct amqp_attach *attach,
-                     struct slice name)
-{
-    char topic[STORED_NAME_BYTES + 1];
-    struct access_verdict verdict;
-    if (!(link->options & LINK_JMS_TOPICS) ||
-        !(attach->ours.capabilities & AMQP_CAP_QUEUE))
-        return false;
-    if (a->identity.id_size == 0)
-        return true;
-    const struct access_key *key =
-        access_key_of(a->context->keys, a->identity.credential);
-    return key != NULL &&
-           access_check(key, name_of_topic(name, topic), ACCESS_MANAGE, &verdict);
-}
-
 static void
 send_broker_login(struct amqp *a,
                   struct amqp_link *link,
@@ -289,7 +267,8 @@ send_broker_login(struct amqp *a,
     fields->generation = a->identity.credential.generation;
     fields->verdict = link->verdict;
     fields->may_create = a->context->options.may_create;
-    fields->may_share_topic_name = may_share_topic_name(a, link, attach, name);
+    fields->may_share_topic_name = (attach->ours.capabilities & AMQP_CAP_QUEUE) &&
+                                   amqp_may_share_topic_name(a, name, link->options);
     fields->is_presettled = link->is_presettled && !(link->options & LINK_IS_BROWSER);
     fields->options = link->options;
     amqp_node_fill_login(a, link, attach, r->login);

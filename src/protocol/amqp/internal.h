@@ -302,6 +302,12 @@ bool amqp_is_permitted(const struct amqp *a,
                        struct slice name,
                        uint8_t needed,
                        struct access_verdict *ret_verdict);
+/* Returns true if a client that explicitly asks for the queue `name` may create it although a topic
+ * has that name too. SQS and SMQ clients that use the name then reach the queue instead of the topic,
+ * so the access key must have the permission to manage the topic. */
+bool amqp_may_share_topic_name(const struct amqp *a,
+                               struct slice name,
+                               uint16_t link_options);
 
 /* --- session.c --- */
 

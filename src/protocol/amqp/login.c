@@ -57,6 +57,17 @@ amqp_is_permitted(const struct amqp *a,
     return key != NULL && access_check(key, name, needed, ret_verdict);
 }
 
+bool
+amqp_may_share_topic_name(const struct amqp *a,
+                          struct slice name,
+                          uint16_t link_options)
+{
+    char topic[STORED_NAME_BYTES + 1];
+    struct access_verdict verdict;
+    return (link_options & LINK_JMS_TOPICS) && !name_is_topic(name) &&
+           amqp_is_permitted(a, name_of_topic(name, topic), ACCESS_MANAGE, &verdict);
+}
+
 /* --- SASL --- */
 
 /* Authenticates as the access key id. authzid is the SASL authorization identity, which

@@ -10,24 +10,30 @@
 
 #define TO_FIELD 2 /* The field's index in the properties section. */
 
-/* Values of the annotation x-opt-jms-dest in the AMQP JMS mapping. */
-#define JMS_TOPIC           1
-#define JMS_TEMPORARY_TOPIC 3
+/* The values of the annotation x-opt-jms-dest in the AMQP JMS mapping. */
+enum jms_destination {
+    JMS_QUEUE,
+    JMS_TOPIC,
+    JMS_TEMPORARY_QUEUE,
+    JMS_TEMPORARY_TOPIC,
+    JMS_UNSPECIFIED
+};
 
-/* Returns true if a plain name in the message's `to` field means a topic. Without an annotation, the
- * capabilities of the link's target decide. */
-static bool
-wants_topic(const struct amqp_link *link, const struct amqp_value *annotations)
+/* Returns the kind of node that a plain name in the message's `to` field refers to. Without a valid
+ * annotation, the capability "topic" on the link's target selects a topic. */
+static enum jms_destination
+destination_of(const struct amqp_link *link, const struct amqp_value *annotations)
 {
     struct amqp_fields f = amqp_fields_of(annotations);
     while (f.left > 0) {
         struct amqp_value key = amqp_next(&f);
         struct amqp_value value = amqp_next(&f);
         if (amqp_is_text(&key, "x-opt-jms-dest") &&
-            (value.type == AMQP_SIGNED || value.type == AMQP_UNSIGNED))
-            return value.number == JMS_TOPIC || value.number == JMS_TEMPORARY_TOPIC;
+            (value.type == AMQP_SIGNED || value.type == AMQP_UNSIGNED) &&
+            value.number < JMS_UNSPECIFIED)
+            return (enum jms_destination)value.number;
     }
-    return link->is_topic;
+    return link->is_topic ? JMS_TOPIC : JMS_UNSPECIFIED;
 }
 
 struct amqp_error
@@ -43,14 +49,18 @@ amqp_relay_resolve(const struct amqp *a,
         return AMQP_ERROR_OF("not-found",
                              "The link's target has no address, so each message must "
                              "have an address in its property 'to'.");
+    enum jms_destination kind = destination_of(link, &sections->annotations);
     struct amqp_address address;
     struct amqp_error error = amqp_address_parse(
-        to.data, wants_topic(link, &sections->annotations), &address);
+        to.data, kind == JMS_TOPIC || kind == JMS_TEMPORARY_TOPIC, &address);
     if (error.condition != NULL)
         return error;
     *ret_target = (struct transaction_target){
         .name_size = address.name_size,
         .may_create = a->context->options.may_create,
+        .may_share_topic_name =
+            kind == JMS_QUEUE &&
+            amqp_may_share_topic_name(a, amqp_address_name(&address), address.options),
         .options = address.options,
     };
     memcpy(ret_target->name, address.name, address.name_size);

@@ -4,6 +4,7 @@
 
 #define TO(address)     "PROPERTIES(_ _ '" address "')"
 #define TOPIC_MARK      "MESSAGE_ANNOTATIONS{#x-opt-jms-dest# [5101]} "
+#define QUEUE_MARK      "MESSAGE_ANNOTATIONS{#x-opt-jms-dest# [5100]} "
 #define ACCEPTED        "DISPOSITION(yes 0 0 yes ACCEPTED())"
 #define REJECTED(error) "DISPOSITION(yes 0 0 yes REJECTED(amqp:" error "))"
 
@@ -29,12 +30,9 @@ messages_in(const char *name)
 }
 
 static const char *const routes[][2] = {
-    {TO("demo"), "demo"},
-    {TO("queues/demo"), "demo"},
-    {TO("/queues/demo"), "demo"},
-    {"MESSAGE_ANNOTATIONS{#x-opt-jms-dest# [5100]} " TO("demo"), "demo"},
-    {TO("created"), "created"},
-    {TO("topics/news"), "cms"},
+    {TO("demo"), "demo"},           {TO("queues/demo"), "demo"},
+    {TO("/queues/demo"), "demo"},   {QUEUE_MARK TO("demo"), "demo"},
+    {TO("created"), "created"},     {TO("topics/news"), "cms"},
     {TOPIC_MARK TO("news"), "cms"},
 };
 
@@ -97,6 +95,20 @@ START_TEST(permission_is_checked_for_each_message)
 }
 END_TEST
 
+START_TEST(queue_with_the_name_of_a_topic_needs_the_annotation_and_manage)
+{
+    send_frames("TRANSFER(0 0) " QUEUE_MARK TO("news"));
+    EXPECT("DISPOSITION(* REJECTED(*))");
+    rig_set_key(&rig, "secret", "", "*:publish,manage");
+    send_frames("TRANSFER(0 0) " TO("news"));
+    EXPECT("DISPOSITION(* REJECTED(*))");
+    send_frames("TRANSFER(0 0) " QUEUE_MARK TO("news"));
+    EXPECT(ACCEPTED);
+    ck_assert_int_eq(messages_in("news"), 1);
+    ck_assert_int_eq(messages_in("cms"), 0);
+}
+END_TEST
+
 START_TEST(transaction_reaches_all_destinations_or_none)
 {
     send_frames(
@@ -126,6 +138,7 @@ suite_relay(void)
     tcase_add_loop_test(tc, unroutable_message_is_rejected_and_the_link_stays_attached,
                         0, sizeof unroutable / sizeof unroutable[0]);
     tcase_add_test(tc, unroutable_presettled_message_detaches_the_link);
+    tcase_add_test(tc, queue_with_the_name_of_a_topic_needs_the_annotation_and_manage);
     tcase_add_test(tc, permission_is_checked_for_each_message);
     tcase_add_loop_test(tc, transaction_reaches_all_destinations_or_none, 0, 2);
     suite_add_tcase(suite, tc);
