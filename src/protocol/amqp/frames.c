@@ -8,9 +8,10 @@
  *   8      ...  performative (a described list), then a transfer's payload
  *
  * Every frame that this file builds fits in AMQP_MIN_FRAME_BYTES. */
-#include "protocol/amqp/internal.h"
+#include "protocol/amqp/frames.h"
 
 #include "base/version.h"
+#include "protocol/amqp/internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,9 +2,10 @@
  *
  * The server never detaches a link while a broker reply is pending, so a producer
  * receives the outcome of every message that was stored. */
-#include "protocol/amqp/internal.h"
+#include "protocol/amqp/link.h"
 
 #include "base/mem.h"
+#include "protocol/amqp/internal.h"
 
 /* Memory up to this size is not reported to src/net. */
 #define FREE_ACCOUNTED_BYTES 8192

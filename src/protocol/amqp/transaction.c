@@ -121,7 +121,7 @@ account_part(struct amqp *a,
         amqp_transaction_fail(
             a, t,
             AMQP_ERROR_OF("resource-limit-exceeded",
-                          "The open transactions of this connection together exceed 32 "
+                          "The open transactions of this connection together exceed 16 "
                           "MiB. Commit more often, or use more connections."));
 }
 

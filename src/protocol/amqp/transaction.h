@@ -28,8 +28,9 @@
 /* The maximum number of transactions per connection. A JMS session declares its next transaction
  * while the previous one is being committed, and therefore needs two. */
 #define AMQP_MAX_TRANSACTIONS      (2 * LIMIT_AMQP_SESSIONS)
-/* The maximum total size of the sends and outcomes in a connection's open transactions. */
-#define AMQP_MAX_TRANSACTION_BYTES (32u << 20)
+/* The maximum total size of the sends and outcomes in a connection's open transactions. It is
+ * below a network thread's usual output budget, so that a single client gets an error and is not evicted. */
+#define AMQP_MAX_TRANSACTION_BYTES (16u << 20)
 /* The maximum size of a message to a coordinator. */
 #define AMQP_MAX_CONTROL_BYTES     4096
 

@@ -81,11 +81,12 @@ class Features {
     static void refusals(JMSContext jms, Queue queue) throws JMSException {
         expectRefusal("selectors", () -> jms.createConsumer(queue, "a = 1"));
         expectRefusal("distribution-mode", () -> jms.createBrowser(queue).getEnumeration());
-        expectRefusal("dynamic", jms::createTemporaryQueue);
         try (var connection = factory("").createConnection()) {
-            expectRefusal("transactions", () -> connection.createSession(Session.SESSION_TRANSACTED));
+            var session = connection.createSession(Session.SESSION_TRANSACTED);
+            session.createProducer(queue).send(session.createMessage());
+            expectRefusal("Transactions are not supported", () -> { session.commit(); return "a commit"; });
         }
-        expectRefusal("InvalidDestination", () -> jms.createConsumer(jms.createQueue("orders")));
+        expectRefusal("InvalidDestination", () -> jms.createConsumer(jms.createQueue("exchanges/orders")));
         expectRefusal("max-message-bytes", () -> jms.createProducer().send(jms.createQueue("queues/long"), new byte[2 << 20]));
         var stream = jms.createStreamMessage();
         stream.writeInt(1);

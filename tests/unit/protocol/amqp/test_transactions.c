@@ -265,11 +265,11 @@ START_TEST(number_and_total_size_of_transactions_are_limited)
 {
     for (unsigned id = 2; id <= AMQP_MAX_TRANSACTIONS; id++)
         send_frames("TRANSFER(2 98) VALUE DECLARE()");
-    for (unsigned id = 1; id <= 6; id++)
+    for (unsigned id = 1; id <= 3; id++)
         send_large(id, 100);
-    ck_assert_uint_ge(rig.sockets.stream.stored_bytes, 500 * 60000);
+    ck_assert_uint_ge(rig.sockets.stream.stored_bytes, 200 * 60000);
     ck_assert_uint_le(rig.sockets.stream.stored_bytes, AMQP_MAX_TRANSACTION_BYTES);
-    send_frames("TRANSFER(2 99) VALUE DECLARE();" COMMIT(6));
+    send_frames("TRANSFER(2 99) VALUE DECLARE();" COMMIT(3));
     EXPECT(REFUSED("resource-limit-exceeded") "; " REFUSED("transaction:rollback"));
 }
 END_TEST
