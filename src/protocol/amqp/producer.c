@@ -180,17 +180,35 @@ amqp_publish_replied(struct amqp *a, struct amqp_link *link, const struct reques
     amqp_grant_credit(a, link);
 }
 
+/* Handles a frame of a message that exceeds the link's size limit. A relay link stays attached,
+ * because a JMSContext cannot replace the one link that it uses for all destinations. The server
+ * discards the frames of the message, and rejects the delivery after the last frame. */
+static void
+refuse_too_long(struct amqp *a, struct amqp_link *link, bool has_more)
+{
+    struct amqp_error error =
+        AMQP_ERROR_OF("link:message-size-exceeded",
+                      "The message is longer than the queue's max-message-bytes.");
+    if (!link->is_relay) {
+        reject_and_detach(a, link, error);
+        return;
+    }
+    amqp_link_forget_parts(a, link);
+    link->transfer.is_too_long = true;
+    link->is_in_transfer = has_more;
+    if (!has_more)
+        reject(a, link, &link->transfer, error);
+}
+
 static void
 receive_payload(struct amqp *a,
                 struct amqp_link *link,
                 struct slice part,
                 bool has_more)
 {
-    if (link->parts.size + part.size > link->max_message_bytes) {
-        reject_and_detach(
-            a, link,
-            AMQP_ERROR_OF("link:message-size-exceeded",
-                          "The message is longer than the queue's max-message-bytes."));
+    if (link->transfer.is_too_long ||
+        link->parts.size + part.size > link->max_message_bytes) {
+        refuse_too_long(a, link, has_more);
         return;
     }
     if (!link->is_in_transfer && !has_more) {

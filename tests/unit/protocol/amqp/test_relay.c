@@ -69,6 +69,16 @@ START_TEST(unroutable_message_is_rejected_and_the_link_stays_attached)
 }
 END_TEST
 
+START_TEST(message_above_the_size_limit_leaves_the_link_attached)
+{
+    for (unsigned frame = 0; frame < 40; frame++)
+        send_frames("TRANSFER(0 0 _ _ _ yes) DATA*65000*");
+    ck_assert_uint_eq(rig.sockets.stream.partial.held_bytes, 0);
+    send_frames("TRANSFER(0); TRANSFER(0 0) " TO("demo"));
+    EXPECT(REJECTED("link:message-size-exceeded") "; " ACCEPTED);
+}
+END_TEST
+
 START_TEST(unroutable_presettled_message_detaches_the_link)
 {
     send_frames(
@@ -139,6 +149,7 @@ suite_relay(void)
                         0, sizeof unroutable / sizeof unroutable[0]);
     tcase_add_test(tc, unroutable_presettled_message_detaches_the_link);
     tcase_add_test(tc, queue_with_the_name_of_a_topic_needs_the_annotation_and_manage);
+    tcase_add_test(tc, message_above_the_size_limit_leaves_the_link_attached);
     tcase_add_test(tc, permission_is_checked_for_each_message);
     tcase_add_loop_test(tc, transaction_reaches_all_destinations_or_none, 0, 2);
     suite_add_tcase(suite, tc);
