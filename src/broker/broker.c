@@ -15,6 +15,7 @@
 #include "broker/backlog_expiry.h"
 #include "broker/browser.h"
 #include "broker/client.h"
+#include "broker/client_batch.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/expiry.h"
@@ -424,8 +425,13 @@ handle_closed(struct broker *b, struct client *c, struct signal *signal)
 
 /* Returns true if the client's role allows this kind of request. */
 static bool
-is_for_role(const struct client *c, enum rpc_kind kind)
+is_for_role(const struct client *c, const struct request *r)
 {
+    enum rpc_kind kind = r->rpc.kind;
+    if (kind == RPC_BATCH)
+        return c->type == QUEUE_DISTRIBUTE && !c->is_link &&
+               c->role ==
+                   (r->batch->publishes != NULL ? ROLE_PUBLISHER : ROLE_SUBSCRIBER);
     if (kind == RPC_REFUSED || (kind == RPC_LOGOUT && c->is_link))
         return true;
     if (c->browser != NULL)
@@ -445,7 +451,7 @@ static unsigned
 parser_code(const struct client *c, const struct request *r)
 {
     enum rpc_kind kind = r->rpc.kind;
-    if (!is_for_role(c, kind))
+    if (!is_for_role(c, r))
         return FAILURE_INTERNAL;
     if (kind == RPC_SETTLE || kind == RPC_ADMIN)
         /* The handlers of these requests compare the parser's error code with their own
@@ -480,6 +486,9 @@ handle_request(struct broker *b, struct client *c, struct request *r)
         return;
     case RPC_TRANSACTION:
         transaction_handle(b, c, r);
+        return;
+    case RPC_BATCH:
+        client_batch_handle(b, c, r);
         return;
     case RPC_CAPACITY:
         if (c->is_link)
@@ -568,7 +577,8 @@ static bool
 needs_now(const struct rpc_msg *rpc)
 {
     if (rpc->kind != RPC_API_REQUEST)
-        return rpc->kind != RPC_PUBLISH && rpc->kind != RPC_SETTLE;
+        return rpc->kind != RPC_PUBLISH && rpc->kind != RPC_SETTLE &&
+               rpc->kind != RPC_BATCH;
     enum api_operation operation =
         CONTAINER_OF(rpc, const struct api_request, rpc)->operation;
     return operation != API_SEND && operation != API_DELETE;

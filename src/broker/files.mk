@@ -28,6 +28,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/bulk.c \
 	src/broker/check.c \
 	src/broker/client.c src/broker/client.h \
+	src/broker/client_batch.c src/broker/client_batch.h \
 	src/broker/client_share.c src/broker/client_share.h \
 	src/broker/clock.c src/broker/clock.h \
 	src/broker/compaction.c \

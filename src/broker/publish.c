@@ -264,6 +264,48 @@ publish_dispatch(struct broker *b, struct leader_queue *lq)
         dispatch(b, lq);
 }
 
+/* Returns the result of a publish that repeats the stored message `id`. */
+static struct publish_result
+duplicate_of(struct broker *b, const struct uuid *id)
+{
+    return (struct publish_result){.id = *id, .required_batch = batch_barrier(b)};
+}
+
+static struct publish_result
+reject(struct broker *b, const struct client *c, unsigned code)
+{
+    rejections_add(b, c->lq->queue, code, 1);
+    return (struct publish_result){.code = code,
+                                   .required_batch = batch_required_for_read(b)};
+}
+
+/* Stores a message that has passed publish_check(), unless it is a duplicate. */
+static struct publish_result
+store(struct broker *b, struct client *c, struct publish_fields *publish)
+{
+    const struct dedup *first = find_first(b, c->lq->queue, publish);
+    if (first != NULL)
+        return duplicate_of(b, &first->id);
+    struct publish_result result = {.is_stored = true};
+    result.id = publish_message(b, c->lq, c->tenant, publish, publish_dedup(publish),
+                                &result.required_batch);
+    return result;
+}
+
+static void
+reply_and_dispatch(struct broker *b,
+                   struct client *c,
+                   struct request *r,
+                   struct publish_result result)
+{
+    if (result.code != 0)
+        reply_refuse(b, c, r, result.code, result.required_batch);
+    else
+        reply_id(b, c, r, &result.id, result.required_batch);
+    if (result.is_stored)
+        publish_dispatch(b, c->lq);
+}
+
 void
 publish_accept(struct broker *b,
                struct client *c,
@@ -275,43 +317,29 @@ publish_accept(struct broker *b,
         reply_ok(b, c, r, REPLY_SUBSCRIBERS, BATCH_NONE);
         return;
     }
-    const struct dedup *first = find_first(b, c->lq->queue, publish);
-    if (first != NULL) {
-        reply_id(b, c, r, &first->id, batch_barrier(b));
-        return;
-    }
-    uint64_t required_batch;
-    struct uuid id = publish_message(b, c->lq, c->tenant, publish,
-                                     publish_dedup(publish), &required_batch);
-    reply_id(b, c, r, &id, required_batch);
-    publish_dispatch(b, c->lq);
-}
-
-static void
-refuse(struct broker *b, struct client *c, struct request *r, unsigned code)
-{
-    rejections_add(b, c->lq->queue, code, 1);
-    reply_refuse(b, c, r, code, batch_required_for_read(b));
+    reply_and_dispatch(b, c, r, store(b, c, publish));
 }
 
 /* Checks the sequence number of a publish. Returns true if the caller must continue
- * with the publish as usual, and false if this function has replied.
+ * with the publish as usual. Otherwise stores the result of the publish in *ret_result.
  *
  * If the publish was not stored but a later one of its producer was, the retry is
  * rejected too. Storing it now would break the order of the producer's messages. */
 static bool
-admit_sequence(struct broker *b, struct client *c, struct request *r)
+admit_sequence(struct broker *b,
+               struct client *c,
+               struct publish_fields *publish,
+               struct publish_result *ret_result)
 {
-    struct publish_fields *publish = &r->publish;
     struct uuid id;
     if (c->producer == NULL) {
-        refuse(b, c, r, FAILURE_SEQUENCE);
+        *ret_result = reject(b, c, FAILURE_SEQUENCE);
         return false;
     }
     enum producer_outcome outcome =
         producer_outcome(c->producer, publish->producer.seq, &id);
     if (outcome == PRODUCER_STORED) {
-        reply_id(b, c, r, &id, batch_barrier(b));
+        *ret_result = duplicate_of(b, &id);
         return false;
     }
     if (outcome == PRODUCER_NEW || find_first(b, c->lq->queue, publish) != NULL) {
@@ -321,20 +349,40 @@ admit_sequence(struct broker *b, struct client *c, struct request *r)
     unsigned code = FAILURE_OUTCOME_FORGOTTEN;
     if (outcome == PRODUCER_OVERTAKEN && (code = publish_check(b, c, publish)) == 0)
         code = FAILURE_OVERTAKEN;
-    refuse(b, c, r, code);
+    *ret_result = reject(b, c, code);
     return false;
+}
+
+/* Completes the fields of a publish and checks it. Returns true if the caller must accept the
+ * message. Otherwise stores the result of the publish in *ret_result. */
+static bool
+admit(struct broker *b,
+      struct client *c,
+      struct publish_fields *publish,
+      struct publish_result *ret_result)
+{
+    publish_apply_defaults(c->lq->queue, publish);
+    if (publish->producer.seq != 0 && !admit_sequence(b, c, publish, ret_result))
+        return false;
+    unsigned code = publish_check(b, c, publish);
+    if (code != 0)
+        *ret_result = reject(b, c, code);
+    return code == 0;
+}
+
+struct publish_result
+publish_one(struct broker *b, struct client *c, struct publish_fields *publish)
+{
+    struct publish_result result;
+    return admit(b, c, publish, &result) ? store(b, c, publish) : result;
 }
 
 void
 publish_handle(struct broker *b, struct client *c, struct request *r)
 {
-    publish_apply_defaults(c->lq->queue, &r->publish);
-    if (r->publish.producer.seq != 0 && !admit_sequence(b, c, r))
-        return;
-    unsigned code = publish_check(b, c, &r->publish);
-    if (code != 0) {
-        refuse(b, c, r, code);
-        return;
-    }
-    publish_accept(b, c, r, &r->publish);
+    struct publish_result result;
+    if (admit(b, c, &r->publish, &result))
+        publish_accept(b, c, r, &r->publish);
+    else
+        reply_and_dispatch(b, c, r, result);
 }

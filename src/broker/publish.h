@@ -62,6 +62,21 @@ void publish_accept(struct broker *b,
                     struct request *r,
                     struct publish_fields *publish);
 
+struct publish_result {
+    unsigned code; /* 0 or an error code. */
+    bool
+        is_stored; /* True if the message is new, so that it needs publish_dispatch(). */
+    struct uuid
+        id; /* The message id, or that of the original message for a duplicate. */
+    uint64_t required_batch; /* The batch that the reply must wait for. */
+};
+
+/* Completes and checks the publish of a client in distribute mode, and stores the message unless
+ * it is a duplicate or is rejected. Takes ownership of publish->body only if the message is stored.
+ * Counts a rejection, but does not reply. */
+struct publish_result
+publish_one(struct broker *b, struct client *c, struct publish_fields *publish);
+
 /* Checks a publish request, and then accepts or rejects it. Takes ownership of r. */
 void publish_handle(struct broker *b, struct client *c, struct request *r);
 

@@ -4,6 +4,7 @@
 
 #include "broker/internal.h"
 #include "rpc/api_request.h"
+#include "rpc/client_batch.h"
 #include "rpc/encoding.h"
 #include "rpc/transaction.h"
 
@@ -282,6 +283,10 @@ reply_log_add_body_ref(struct broker *b,
         body_ref.message_index =
             (uint16_t)(CONTAINER_OF(publish, const struct api_send, publish) -
                        CONTAINER_OF(rpc, const struct api_request, rpc)->send);
+    else if (rpc->kind == RPC_BATCH)
+        body_ref.message_index =
+            (uint16_t)(publish -
+                       CONTAINER_OF(rpc, const struct request, rpc)->batch->publishes);
     else if (rpc->kind == RPC_TRANSACTION)
         body_ref.message_index =
             (uint16_t)(CONTAINER_OF(publish, const struct transaction_send, publish) -

@@ -2,12 +2,33 @@
 #ifndef HF_ENCODING_KINDS_H
 #define HF_ENCODING_KINDS_H
 
+#include <stdbool.h>
+
 /* The encoding of a message body. */
 enum body_type {
     BODY_TEXT = 1,   /* The contents of a JSON string, without the quotes. */
     BODY_BINARY = 2, /* Binary data, encoded as base64. */
     BODY_AMQP = 3,   /* All sections of an AMQP 1.0 message, as received. */
+    /* Bytes that the publisher has declared to be text. They may not be valid UTF-8. */
+    BODY_RAW_TEXT = 4,
+    BODY_RAW_BINARY = 5, /* Binary data without an encoding. */
 };
+
+/* Returns true if a body of this type is stored without an encoding. */
+static inline bool
+body_is_raw(enum body_type type)
+{
+    return type >= BODY_RAW_TEXT;
+}
+
+/* Returns the type that clients see for a stored body. A raw body has the type of its encoded form. */
+static inline enum body_type
+body_public_type(enum body_type type)
+{
+    return type == BODY_RAW_TEXT     ? BODY_TEXT
+           : type == BODY_RAW_BINARY ? BODY_BINARY
+                                     : type;
+}
 
 /* The encoding of a message's attributes. A BODY_AMQP message has its attributes inside
  * the body. */

@@ -417,6 +417,8 @@ fields_of_body(struct filter_view *view)
         json_unescape_loosely(source->body, body);
     else if (source->body_type == BODY_AMQP)
         put_amqp_body(source->body, body);
+    else if (body_is_raw(source->body_type))
+        bytes_put_slice(body, source->body);
     else if (base64_decode(source->body, body) != ST_OK)
         return d.f;
     struct slice text = slice_of(body->data, body->size);

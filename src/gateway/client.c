@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "rpc/api_request.h"
+#include "rpc/client_batch.h"
 #include "rpc/transaction.h"
 
 #include <stdlib.h>
@@ -123,6 +124,10 @@ body_of(const struct rpc_msg *pending, uint16_t part)
         return part < r->transaction->send_count
                    ? r->transaction->sends[part].publish.body
                    : NULL;
+    if (pending->kind == RPC_BATCH)
+        return r->batch->publishes != NULL && part < r->batch->count
+                   ? r->batch->publishes[part].body
+                   : NULL;
     if (pending->kind == RPC_LOGIN)
         return r->login->publish.body;
     if (pending->kind == RPC_ADMIN)
@@ -130,11 +135,23 @@ body_of(const struct rpc_msg *pending, uint16_t part)
     return pending->kind == RPC_PUBLISH ? r->publish.body : NULL;
 }
 
+static size_t
+memory_of_batch(const struct client_batch *batch)
+{
+    size_t size_bytes = 2 * (sizeof(struct request) + client_batch_bytes(batch));
+    for (uint32_t i = 0; batch->publishes != NULL && i < batch->count; i++)
+        if (batch->publishes[i].body != NULL)
+            size_bytes += batch->publishes[i].body->size;
+    return size_bytes;
+}
+
 /* Estimates the memory of a pending request, including its copy in the channel and its
  * reply on the leader. */
 static size_t
 memory_of(const struct rpc_msg *pending)
 {
+    if (pending->kind == RPC_BATCH)
+        return memory_of_batch(CONTAINER_OF(pending, const struct request, rpc)->batch);
     if (pending->kind == RPC_TRANSACTION)
         return 2 * (sizeof(struct request) +
                     CONTAINER_OF(pending, const struct request, rpc)
@@ -261,8 +278,8 @@ gateway_client_find_request(struct gateway_client *client, uint32_t number)
     return NULL;
 }
 
-/* A client's publishes are consecutive in a log entry, so the request after the one
- * that the previous call found is tried first. */
+/* A client's publishes are consecutive in a log entry, so the request that the
+ * previous call found and the request after it are tried first. */
 struct slice
 gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint16_t part)
 {
@@ -270,10 +287,11 @@ gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint16_t part)
     struct rpc_msg *pending = NULL;
     if (client == NULL)
         return slice_of(NULL, 0);
-    if (g->last_body_request != NULL &&
-        pending_of(g->last_body_request)->conn == conn &&
-        g->last_body_request->next != &client->pending.head)
-        pending = pending_of(g->last_body_request->next);
+    if (g->last_body_request != NULL && pending_of(g->last_body_request)->conn == conn)
+        pending = pending_of(g->last_body_request);
+    if (pending != NULL && pending->seq != number &&
+        pending->in_queue.next != &client->pending.head)
+        pending = pending_of(pending->in_queue.next);
     if (pending == NULL || pending->seq != number)
         pending = gateway_client_find_request(client, number);
     const struct blob *body = pending == NULL ? NULL : body_of(pending, part);
@@ -318,6 +336,15 @@ remove_sent(struct gateway_client *client, const struct uuid *id)
         client->sent_from++;
         return;
     }
+}
+
+/* Removes the deliveries that the client has acknowledged in a batch. */
+static void
+remove_acked(struct gateway_client *client, const struct client_batch *batch)
+{
+    for (uint32_t i = 0; i < batch->count; i++)
+        if (batch->entries[i].code == 0)
+            remove_sent(client, &batch->entries[i].id);
 }
 
 /* Orders settlements by consumer, and then by message id. */
@@ -441,6 +468,8 @@ record_reply(struct gateway *g,
     if (kind == RPC_SETTLE && client->sent != NULL && reply->code == 0) {
         remove_sent(client, &pending->settle.id);
         record_exclusion(client, &pending->settle);
+    } else if (kind == RPC_BATCH && client->sent != NULL && reply->code == 0) {
+        remove_acked(client, replied->batch);
     } else if (kind == RPC_CAPACITY && client->reattach_state.is_link &&
                reply->code == 0) {
         client->reattach_state.credit = pending->credit;

@@ -16,6 +16,7 @@
 
 #include "base/minmax.h"
 #include "rpc/api_request.h"
+#include "rpc/client_batch.h"
 
 #define PAUSE_MIN_MS       50
 /* A token bucket holds the tokens of one second, so a longer pause would keep the tenant below its
@@ -38,12 +39,24 @@ is_rate_error(unsigned code)
            code == FAILURE_QUOTA_PUBLISH_BYTES_RATE || code == FAILURE_FILTER_RATE;
 }
 
+/* Returns how many publishes of a completed request have exceeded a rate quota. */
+static uint32_t
+count_rate_errors(const struct request *r)
+{
+    if (r->rpc.kind != RPC_BATCH)
+        return is_rate_error(r->reply.code);
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < r->batch->count; i++)
+        count += is_rate_error(client_batch_code(r, i));
+    return count;
+}
+
 static void
-pause_input(struct conn *c, size_t request_bytes)
+pause_input(struct conn *c, uint64_t rejections, size_t request_bytes)
 {
     struct budget_tenant *t = c->tenant;
     uint64_t now_ms = worker_now_ms(c->worker);
-    uint64_t added_ms = PAUSE_EACH_MS + request_bytes / PAUSE_BYTES_PER_MS;
+    uint64_t added_ms = rejections * PAUSE_EACH_MS + request_bytes / PAUSE_BYTES_PER_MS;
     t->throttled_until_ms = min_u64(max_u64(t->throttled_until_ms, now_ms) + added_ms,
                                     now_ms + PAUSE_MAX_MS);
     c->throttled_until_ms = max_u64(t->throttled_until_ms, now_ms + PAUSE_MIN_MS);
@@ -75,12 +88,13 @@ conn_throttle_on_reply(struct conn *c, const struct rpc_msg *rpc)
         const struct api_request *request =
             CONTAINER_OF(rpc, const struct api_request, rpc);
         if (is_rate_error(request->code))
-            pause_input(c, sent_bytes(request));
+            pause_input(c, 1, sent_bytes(request));
         return;
     }
     const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
-    if (is_rate_error(r->reply.code))
-        pause_input(c, r->charged_bytes);
+    uint32_t rejections = count_rate_errors(r);
+    if (rejections > 0)
+        pause_input(c, rejections, r->charged_bytes);
     else
         c->window_bytes = min_u64(c->window_bytes + r->charged_bytes / GROWTH_DIVISOR,
                                   LIMIT_PENDING_BYTES);

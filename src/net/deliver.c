@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "rpc/api_request.h"
+#include "rpc/client_batch.h"
 
 #define FRESH_MAX_BYTES (4u << 20)
 #define TICK_MAX_BYTES  (8u << 20)
@@ -60,7 +61,8 @@ bytes_to_convert(const struct conn *c, const struct rpc_msg *rpc)
             CONTAINER_OF(rpc, const struct api_request, rpc));
     if (rpc->kind != RPC_DELIVERY || c->listener->protocol->keeps_deliveries)
         return 0;
-    return delivery_foreign_bytes(CONTAINER_OF(rpc, const struct delivery, rpc));
+    return delivery_foreign_bytes(CONTAINER_OF(rpc, const struct delivery, rpc),
+                                  c->stream.wants_raw_bodies);
 }
 
 /* Returns true if a delivery must wait for memory to convert its message to this
@@ -157,6 +159,8 @@ memory_of(const struct rpc_msg *rpc)
     size_t size = sizeof(*r) + MALLOC_BYTES + r->context_size;
     if (rpc->kind == RPC_ADMIN)
         size += sizeof(*r->admin) + r->expected_bytes;
+    if (rpc->kind == RPC_BATCH)
+        size += client_batch_bytes(r->batch) + MALLOC_BYTES;
     return size;
 }
 

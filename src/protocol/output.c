@@ -60,8 +60,31 @@ void
 output_end_delivery(struct output *o, struct login *login, uint32_t charge_bytes)
 {
     o->marks.items[(o->marks.first + o->marks.count) & (o->marks.capacity - 1)] =
-        (struct output_mark){output_end(o), login, charge_bytes};
+        (struct output_mark){output_end(o), login, charge_bytes, 1};
     o->marks.count++;
+    o->is_delivery_fresh = true;
+}
+
+static struct output_mark *
+last_mark(const struct output *o)
+{
+    return &o->marks
+                .items[(o->marks.first + o->marks.count - 1) & (o->marks.capacity - 1)];
+}
+
+bool
+output_may_extend_delivery(const struct output *o)
+{
+    return o->is_delivery_fresh && last_mark(o)->end == output_end(o);
+}
+
+void
+output_extend_delivery(struct output *o, uint32_t charge_bytes)
+{
+    struct output_mark *m = last_mark(o);
+    m->end = output_end(o);
+    m->charge_bytes += charge_bytes;
+    m->deliveries++;
 }
 
 void
@@ -100,6 +123,7 @@ output_next(const struct output *o)
 void
 output_consume(struct output *o, size_t size)
 {
+    o->is_delivery_fresh = false;
     if (o->borrowed.blob == NULL || o->base + o->at != o->borrowed.place) {
         o->at += size;
         return;
@@ -112,6 +136,13 @@ output_consume(struct output *o, size_t size)
     o->borrowed.at = o->borrowed.end = 0;
 }
 
+static void
+count_mark(const struct output_mark *m)
+{
+    m->login->account.frames_sent += m->deliveries;
+    m->login->account.bytes_sent += m->charge_bytes;
+}
+
 struct login *
 output_count_next(struct output *o)
 {
@@ -122,7 +153,7 @@ output_count_next(struct output *o)
             return NULL;
         login = m->login;
         if (login != NULL)
-            output_count(login, m->charge_bytes);
+            count_mark(m);
         o->marks.first = (o->marks.first + 1) & (o->marks.capacity - 1);
         o->marks.count--;
     }
@@ -137,7 +168,7 @@ output_forget_login(struct output *o, struct login *login)
             &o->marks.items[(o->marks.first + i) & (o->marks.capacity - 1)];
         if (m->login != login)
             continue;
-        output_count(login, m->charge_bytes);
+        count_mark(m);
         m->login = NULL;
     }
 }

@@ -31,11 +31,12 @@ struct login {
     bool reports_all;
 };
 
-/* The end of a delivery that has not been completely written. */
+/* The end of a frame with deliveries that has not been completely written. */
 struct output_mark {
-    uint64_t end;        /* The position after the delivery's last byte. */
+    uint64_t end;        /* The position after the frame's last byte. */
     struct login *login; /* NULL if the login has ended. */
     uint32_t charge_bytes;
+    uint32_t deliveries;
 };
 
 struct output {
@@ -44,6 +45,8 @@ struct output {
     size_t at;
     uint64_t base;       /* The position of data.data[0]. */
     uint64_t record_end; /* A TLS record must end at this position. */
+    /* True if src/net has not tried to write since the last delivery was appended. */
+    bool is_delivery_fresh;
     /* A range of a message body that is sent without copying. It is sent directly
      * before the buffered byte at position `place`. */
     struct {
@@ -109,6 +112,13 @@ struct bytes *output_begin_delivery(struct output *o) MUST_USE;
  * increase by one delivery and by charge_bytes, which is the size that the broker
  * counted for it. */
 void output_end_delivery(struct output *o, struct login *login, uint32_t charge_bytes);
+/* Returns true if the output ends with a delivery whose frame the protocol may still change. That
+ * ends with the first attempt to write, because TLS may then have encrypted the frame. */
+bool output_may_extend_delivery(const struct output *o);
+/* Works like output_end_delivery() for a delivery to the same login that the protocol has added to
+ * the last frame. output_may_extend_delivery() must have returned true before. All deliveries
+ * of the frame count as sent when its last byte is sent. */
+void output_extend_delivery(struct output *o, uint32_t charge_bytes);
 /* Makes the next appended byte start a new TLS record. This is for clients that must
  * process the preceding output separately. */
 void output_end_record(struct output *o);
@@ -126,8 +136,8 @@ output_borrow(struct output *o, struct blob *blob, size_t at, size_t size, size_
 struct slice output_next(const struct output *o);
 /* Marks the first size bytes of the slice from output_next() as sent. */
 void output_consume(struct output *o, size_t size);
-/* Counts the next completely sent delivery and returns its login. Returns NULL if there
- * is no such delivery. */
+/* Counts the deliveries of the next completely sent frame and returns their login. Returns NULL if
+ * there is no such frame. */
 struct login *output_count_next(struct output *o);
 /* Releases the memory of output that has been sent. */
 void output_compact(struct output *o);

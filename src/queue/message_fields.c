@@ -179,8 +179,9 @@ message_fields_are_valid(const struct message_fields *f)
         return false;
     LATE_FIELDS(CHECK)
     return f->received_ms < RECORD_TIME_LIMIT && f->delay_secs <= LIMIT_SCHEDULE_SECS &&
-           f->key_size <= LIMIT_KEY_BYTES && is_within(f->type, BODY_TEXT, BODY_AMQP) &&
-           f->durability <= 2 && (f->attributes_kind != 0) == (f->attributes_size != 0);
+           f->key_size <= LIMIT_KEY_BYTES &&
+           is_within(f->type, BODY_TEXT, BODY_RAW_BINARY) && f->durability <= 2 &&
+           (f->attributes_kind != 0) == (f->attributes_size != 0);
 }
 
 static void

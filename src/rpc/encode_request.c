@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "rpc/api_request.h"
+#include "rpc/client_batch.h"
 #include "rpc/reattach.h"
 #include "rpc/transaction.h"
 
@@ -237,6 +238,30 @@ code_transaction(struct codec *c, struct transaction *t)
     }
 }
 
+/* When decoding, also allocates r->batch. */
+static void
+code_batch(struct codec *c, struct request *r)
+{
+    bool has_publishes = r->batch != NULL && r->batch->publishes != NULL;
+    uint32_t count = r->batch == NULL ? 0 : r->batch->count;
+    CODE(c, has_publishes);
+    CODE_UP_TO(c, count, CLIENT_BATCH_ENTRIES);
+    if (codec_reads(c))
+        r->batch = client_batch_new(has_publishes, count);
+    c->in.bad |= r->batch == NULL || count == 0;
+    for (uint32_t i = 0; r->batch != NULL && i < count; i++) {
+        struct client_batch_entry *entry = &r->batch->entries[i];
+        if (!has_publishes) {
+            CODE_ID(c, entry->id);
+        } else if (CODE_UP_TO(c, entry->parser_code, FAILURE_END - 1) != 0) {
+            c->in.bad |= entry->parser_code < FAILURE_FIRST;
+        } else {
+            code_publish(c, &r->batch->publishes[i]);
+            c->in.bad |= r->batch->publishes[i].body == NULL;
+        }
+    }
+}
+
 /* capacity and credit share a union, and only the broker knows which applies, so both
  * are encoded. */
 static void
@@ -270,6 +295,8 @@ code_request(struct codec *c, struct request *r)
         code_admin(c, r->admin);
     else if (kind == RPC_CAPACITY)
         code_capacity(c, r);
+    else if (kind == RPC_BATCH)
+        code_batch(c, r);
     if (kind != RPC_TRANSACTION)
         return;
     if (codec_reads(c))

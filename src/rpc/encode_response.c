@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "rpc/api_request.h"
+#include "rpc/client_batch.h"
 #include "rpc/transaction.h"
 
 #include <string.h>
@@ -169,6 +170,17 @@ code_login_reply(struct codec *c, struct login_fields *login)
 }
 
 static void
+code_batch_results(struct codec *c, struct client_batch *batch)
+{
+    for (uint32_t i = 0; i < batch->count; i++) {
+        struct client_batch_entry *entry = &batch->entries[i];
+        if (CODE_UP_TO(c, entry->code, FAILURE_END - 1) == 0 &&
+            batch->publishes != NULL)
+            CODE_ID(c, entry->id);
+    }
+}
+
+static void
 code_reply(struct codec *c, struct request *request)
 {
     struct reply *r = &request->reply;
@@ -196,6 +208,8 @@ code_reply(struct codec *c, struct request *request)
         code_login_reply(c, request->login);
     if (kind == RPC_ADMIN)
         code_admin_reply(c, r, request->admin);
+    if (kind == RPC_BATCH && r->code == 0)
+        code_batch_results(c, request->batch);
     if (kind == RPC_TRANSACTION && r->code == 0)
         for (uint32_t i = 0; i < request->transaction->send_count; i++)
             CODE_ID(c, request->transaction->sends[i].id);

@@ -6,6 +6,7 @@ src_rpc_librpc_a_SOURCES = \
 	src/rpc/api_request.c src/rpc/api_request.h \
 	src/rpc/api_subscription.c src/rpc/api_subscription.h \
 	src/rpc/auth_failure.h \
+	src/rpc/client_batch.c src/rpc/client_batch.h \
 	src/rpc/codec.c src/rpc/codec.h \
 	src/rpc/encode_request.c \
 	src/rpc/encode_response.c \

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "rpc/admin_request.h"
 #include "rpc/api_request.h"
+#include "rpc/client_batch.h"
 #include "rpc/reattach.h"
 #include "rpc/transaction.h"
 
@@ -123,6 +124,8 @@ rpc_copy(const struct rpc_msg *asked)
         share(r->settle.reason);
     } else if (asked->kind == RPC_TRANSACTION) {
         r->transaction = transaction_copy(from->transaction);
+    } else if (asked->kind == RPC_BATCH) {
+        r->batch = client_batch_copy(from->batch);
     }
     return &r->rpc;
 }
@@ -179,6 +182,8 @@ free_request(struct request *r)
         blob_put(r->settle.reason);
     } else if (r->rpc.kind == RPC_TRANSACTION) {
         transaction_free(r->transaction);
+    } else if (r->rpc.kind == RPC_BATCH) {
+        client_batch_free(r->batch);
     }
     mem_free(r);
 }
@@ -196,6 +201,7 @@ rpc_free(struct rpc_msg *rpc)
     case RPC_LOGOUT:
     case RPC_ADMIN:
     case RPC_TRANSACTION:
+    case RPC_BATCH:
     case RPC_REFUSED:
         free_request((struct request *)(void *)rpc);
         break;

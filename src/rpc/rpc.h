@@ -38,6 +38,7 @@ enum rpc_kind {
     RPC_LOGOUT,
     RPC_ADMIN,
     RPC_TRANSACTION, /* Atomic sends and settlements (rpc/transaction.h). */
+    RPC_BATCH,       /* Several publishes or acks (rpc/client_batch.h). */
     RPC_REFUSED,     /* An unrecognized request. request.code has the error. */
     /* A request without a login session (struct api_request, rpc/api_request.h). */
     RPC_API_REQUEST,
@@ -288,6 +289,7 @@ struct admin_bulk {
 };
 
 struct access_key;
+struct client_batch;
 struct transaction;
 
 /* A holdfastctl command from a client with an admin login. */
@@ -429,6 +431,8 @@ struct login_fields {
      * The broker then fills in `settings` when the login succeeds. */
     bool is_extended;
     struct login_settings settings;
+    /* True if the client enables batches. Only the protocol uses this field, and it is not encoded. */
+    bool has_batches;
 };
 
 enum reply_shape {
@@ -486,6 +490,7 @@ struct reply {
      * - REPLY_SUBSCRIBERS: the number of consumers.
      * - The login of a link: max-message-bytes.
      * - The start of a subscription to notifications: the last event number plus 1.
+     * - FAILURE_JSON: set by the parser, and not 0 if the request was a malformed batch.
      * - FAILURE_NO_DATA: the time of the earliest data in ms.
      * - FAILURE_FLAG and FAILURE_COUNT: set by the parser, and not 0 if the field was
      *   present but invalid. */
@@ -541,6 +546,7 @@ struct request {
         /* Allocated separately, and owned by the request. */
         struct admin_fields *admin;
         struct transaction *transaction; /* Owned. See transaction_request_new(). */
+        struct client_batch *batch;      /* Owned. See client_batch_request_new(). */
     };
     struct reply reply;
     /* The JSON text of the context as received. context_size is 0 if there is none. */
@@ -607,12 +613,14 @@ struct delivery {
     uint32_t charge_bytes;
 };
 
-/* Returns the size of the message body if it is in AMQP encoding, which the other
- * protocols must convert. Returns 0 for any other body. */
+/* Returns the size of the message body if a WebSocket connection must convert it, and otherwise 0.
+ * wants_raw is true if the connection sends bodies as raw bytes, and false if it sends them in JSON. */
 static inline size_t
-delivery_foreign_bytes(const struct delivery *d)
+delivery_foreign_bytes(const struct delivery *d, bool wants_raw)
 {
-    return d->fields.type == BODY_AMQP ? d->fields.body_size : 0;
+    return d->fields.type == BODY_AMQP || body_is_raw(d->fields.type) != wants_raw
+               ? d->fields.body_size
+               : 0;
 }
 
 /* The delivery of a dead letter. This is a separate struct because allocations above

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import rhea from "rhea";
 import { Connection } from "./amqp.mjs";
+import * as batch from "./batch.mjs";
 import { Cluster } from "./lib.mjs";
 import { HttpConnection, elements, smqRequest, sqsRequest } from "./sqs_smq.mjs";
 
@@ -56,12 +57,15 @@ const EVERY_SECTION = {
 };
 
 // Each row has a name, the fields to send with each protocol that supports the case, and the fields that each protocol
-// must deliver. From AMQP to AMQP, the encoded bytes are compared.
+// must deliver. From AMQP to AMQP, the encoded bytes are compared. WebSocket batches use the fields of the WebSocket
+// protocol, unless the row has fields for them.
 const TABLE = [
   ["text", sentText(TEXT), text(TEXT)],
   ["large text", sentText(LARGE), text(LARGE)],
   ["control characters", { websocket: { body: CONTROLS }, amqp: { body: CONTROLS } }, controls(CONTROLS)],
   ["1 MiB of control characters, which is 6 MiB in JSON", { amqp: { body: MANY_CONTROLS } }, controls(MANY_CONTROLS)],
+  ["1 MiB of control characters in a batch", { batch: { body: MANY_CONTROLS } }, controls(MANY_CONTROLS)],
+  ["text that is not UTF-8", { batch: { body: BYTES } }, { ...binary(BYTES), batch: { type: 1, body: BYTES.toString() } }],
   ["binary", sentBinary(BYTES), binary(BYTES)],
   ["large binary", sentBinary(MANY_BYTES), binary(MANY_BYTES)],
   ["several Data sections", { amqp: { body: severalData([BYTES.subarray(0, 7), BYTES.subarray(7)]) } }, binary(BYTES)],
@@ -86,11 +90,13 @@ const TABLE = [
   ["a time to live", { websocket: { ttl: 600 }, amqp: { ttl: 600000 } }, { amqp: { ttl: 600000 } }],
 ];
 
-let cluster, extended, publisher, subscriber, admin, http, connection, sender, receiver;
+let cluster, batchPublisher, batchSubscriber, extended, publisher, subscriber, admin, http, connection, sender, receiver;
 before(async () => {
   cluster = await Cluster.up({ set: { "max-ws-msg-len": 262144 } });
   [publisher, subscriber, admin] = [await cluster.publisher(), await cluster.subscriber(1), await cluster.admin()];
   extended = await cluster.publisher({ extended: true });
+  batchPublisher = await cluster.publisher({ extended: true, batch: true });
+  batchSubscriber = await cluster.subscriber(0, { extended: true, batch: true });
   await publisher.ask({ body: "held for ever: the subscriber gets another only while its capacity is 2" });
   await subscriber.message();
   http = await HttpConnection.open(cluster.info.nodes[1].sqs);
@@ -121,6 +127,20 @@ const PROTOCOLS = {
       await succeed(subscriber, { capacity: 1 });
       await succeed(subscriber, { id: message.id, ...(requeues ? { ack: 0, retry: 0 } : { ack: 1 }) });
       return { deliveries: 1, durability, ...message };
+    },
+  },
+  batch: {
+    async send({ body = "x", ...fields }) {
+      const [result] = await batch.publish(batchPublisher, [{ ...fields, body: fields.type === 2 ? Buffer.from(body, "base64") : body }]);
+      assert.ok(result.id, result.reason);
+    },
+    async receive() {
+      await succeed(batchSubscriber, { capacity: 1 });
+      const [message] = await batch.deliveries(batchSubscriber);
+      const { durability } = await admin.ask({ cmd: "getmsg", id: message.id });
+      await succeed(batchSubscriber, { capacity: 0 });
+      assert.deepEqual(await batch.ack(batchSubscriber, [message.id]), [0]);
+      return { ...message, durability, body: message.body.toString(message.type === 2 ? "base64" : "utf8") };
     },
   },
   sqs: {
@@ -157,13 +177,15 @@ function afterHeader(bytes) {
   return bytes.subarray(reader.position);
 }
 
+const withBatch = (row) => ({ ...(row.websocket && { batch: row.websocket }), ...row });
+
 for (const [name, sent, shown] of TABLE) {
-  for (const [from, fields] of Object.entries(sent)) {
+  for (const [from, fields] of Object.entries(withBatch(sent))) {
     test(`${name}, from ${from} to each protocol`, async () => {
       for (const to of Object.keys(PROTOCOLS)) {
         await PROTOCOLS[from].send(fields);
         const message = await PROTOCOLS[to].receive();
-        const wanted = { ...shown[to] };
+        const wanted = { ...withBatch(shown)[to] };
         if (from === "amqp" && to === "amqp") {
           assert.ok(afterHeader(message.bytes).equals(afterHeader(encode({ body: "x", ...fields }))), "the bytes have changed");
           delete wanted.body;

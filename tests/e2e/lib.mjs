@@ -197,7 +197,7 @@ export class Client {
     c.waiting = [];
     c.socket = new WebSocket(url, { ...trusting(ca, options), handshakeTimeout: REPLY_MS, ...options });
     c.closed = new Promise((done) => c.socket.on("close", (code) => { c.closeCode = code; c.wake(); done(code); }));
-    c.socket.on("message", (data) => { c.frames.push(JSON.parse(String(data))); c.wake(); });
+    c.socket.on("message", (data, isBinary) => { c.frames.push(isBinary ? { binary: data } : JSON.parse(String(data))); c.wake(); });
     await new Promise((done, fail) => {
       c.socket.on("open", done);
       c.socket.on("error", fail);

@@ -14,6 +14,7 @@
  * its fields describe, and a gateway must not reply to a request twice. */
 #include "gateway/body_ref.h"
 #include "rpc/api_request.h"
+#include "rpc/client_batch.h"
 #include "rpc/transaction.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/gateway/round_trip.h"
@@ -62,6 +63,8 @@ pending_request_new(enum rpc_kind kind, uint64_t conn, enum api_operation verb)
 {
     if (kind == RPC_TRANSACTION)
         return &pending_transaction_new(conn)->rpc;
+    if (kind == RPC_BATCH)
+        return &client_batch_request_new(conn, false, 2)->rpc;
     if (kind != RPC_API_REQUEST)
         return &request_new(kind, conn, slice_of(NULL, 0))->rpc;
     return &api_request_new(verb, conn, slice_from_text("demo"), 2)->rpc;

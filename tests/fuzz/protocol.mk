@@ -18,6 +18,11 @@ tests_fuzz_fuzz_inflate_SOURCES = tests/fuzz/fuzz_inflate.c tests/fuzz/fuzz.h
 tests_fuzz_fuzz_inflate_LDADD = $(WEBSOCKET_LIBS)
 tests_fuzz_fuzz_inflate_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 
+check_PROGRAMS += tests/fuzz/fuzz-batch
+tests_fuzz_fuzz_batch_SOURCES = tests/fuzz/fuzz_batch.c tests/fuzz/fuzz.h
+tests_fuzz_fuzz_batch_LDADD = $(WEBSOCKET_LIBS)
+tests_fuzz_fuzz_batch_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+
 check_PROGRAMS += tests/fuzz/fuzz-sns
 tests_fuzz_fuzz_sns_SOURCES = tests/fuzz/fuzz_sns.c tests/fuzz/aws_signing.h tests/fuzz/fuzz.h
 tests_fuzz_fuzz_sns_LDADD = $(SNS_LIBS)

@@ -169,6 +169,7 @@ take_rpc(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
     case RPC_LOGOUT:
     case RPC_ADMIN:
     case RPC_TRANSACTION:
+    case RPC_BATCH:
     case RPC_REFUSED:
         take_reply(s, c, (const struct request *)(const void *)rpc);
         break;

@@ -361,18 +361,13 @@ put_attributes(struct bytes *out, const struct content *c)
 static void
 put_body(struct bytes *out, const struct content *c)
 {
-    struct bytes plain = {0};
-    if (c->type == BODY_TEXT || base64_decode(c->body, &plain) != ST_OK)
-        json_unescape_loosely(c->body, &plain);
-    struct slice body = slice_of(plain.data, plain.size);
-    if (c->type == BODY_TEXT && utf8_is_valid(body)) {
+    if (c->type == BODY_TEXT && utf8_is_valid(c->body)) {
         amqp_put_descriptor(out, AMQP_VALUE);
-        amqp_put_string(out, body);
+        amqp_put_string(out, c->body);
     } else {
         amqp_put_descriptor(out, AMQP_DATA);
-        amqp_put_binary(out, body);
+        amqp_put_binary(out, c->body);
     }
-    bytes_fini(&plain);
 }
 
 static void
@@ -386,7 +381,7 @@ put_converted(struct bytes *out, const struct delivery *d)
     };
     const struct labels labels = envelope_of(d->body, f).labels;
     struct content content;
-    content_init(&content, &d->id, d->body, f, ATTRIBUTES_NONE);
+    content_init_raw(&content, &d->id, d->body, f, ATTRIBUTES_NONE);
     content_add_labels(&content, &labels);
     amqp_put_header(out, &header, d);
     if (f->envelope_size > 0)

@@ -237,6 +237,14 @@ read_amqp_properties(struct content *c, const struct amqp_value *map)
 }
 
 static void
+use_body_buffer(struct content *c)
+{
+    c->body = c->body_buffer.size > 0
+                  ? slice_of(c->body_buffer.data, c->body_buffer.size)
+                  : slice_from_text("");
+}
+
+static void
 read_amqp(struct content *c, struct slice message)
 {
     struct amqp_sections sections;
@@ -246,9 +254,7 @@ read_amqp(struct content *c, struct slice message)
     } else {
         set_encoded(c, message);
     }
-    c->body = c->body_buffer.size > 0
-                  ? slice_of(c->body_buffer.data, c->body_buffer.size)
-                  : slice_from_text("");
+    use_body_buffer(c);
 }
 
 /* --- All messages --- */
@@ -297,6 +303,35 @@ read_published(struct content *c,
         sort_by_name(c);
 }
 
+/* Encodes a raw body as BODY_TEXT or BODY_BINARY. A text that is not UTF-8 becomes binary. */
+static void
+encode_raw_body(struct content *c)
+{
+    if (c->type == BODY_RAW_TEXT && utf8_is_valid(c->body)) {
+        c->type = BODY_TEXT;
+        if (json_plain_size(c->body) == c->body.size)
+            return;
+        json_escape(&c->body_buffer, c->body);
+    } else {
+        set_binary(c, c->body);
+    }
+    use_body_buffer(c);
+}
+
+/* Removes the JSON escapes or the base64 encoding from the body. */
+static void
+decode_body(struct content *c)
+{
+    struct bytes raw = {0};
+    if (c->type == BODY_TEXT && memchr(c->body.data, '\\', c->body.size) == NULL)
+        return;
+    if (c->type == BODY_TEXT || base64_decode(c->body, &raw) != ST_OK)
+        json_unescape_loosely(c->body, &raw);
+    bytes_fini(&c->body_buffer);
+    c->body_buffer = raw;
+    use_body_buffer(c);
+}
+
 static void
 read_notification(struct content *c,
                   const struct uuid *id,
@@ -307,6 +342,8 @@ read_notification(struct content *c,
     struct content published;
     struct bytes json = {0};
     read_published(&published, message, fields, ATTRIBUTES_SQS);
+    if (body_is_raw(published.type))
+        encode_raw_body(&published);
     if (published.own.size == 0)
         content_add_labels(&published, &envelope.labels);
     notification_put(&json, id, &published, &envelope);
@@ -318,8 +355,8 @@ read_notification(struct content *c,
     content_fini(&published);
 }
 
-void
-content_init(struct content *c,
+static void
+read_message(struct content *c,
              const struct uuid *id,
              const struct blob *message,
              const struct message_fields *fields,
@@ -329,6 +366,32 @@ content_init(struct content *c,
         read_notification(c, id, message, fields);
     else
         read_published(c, message, fields, own);
+}
+
+void
+content_init(struct content *c,
+             const struct uuid *id,
+             const struct blob *message,
+             const struct message_fields *fields,
+             enum attributes_kind own)
+{
+    read_message(c, id, message, fields, own);
+    if (body_is_raw(c->type))
+        encode_raw_body(c);
+}
+
+void
+content_init_raw(struct content *c,
+                 const struct uuid *id,
+                 const struct blob *message,
+                 const struct message_fields *fields,
+                 enum attributes_kind own)
+{
+    read_message(c, id, message, fields, own);
+    if (body_is_raw(c->type))
+        c->type = (uint8_t)body_public_type(c->type);
+    else
+        decode_body(c);
 }
 
 static void

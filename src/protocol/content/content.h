@@ -28,6 +28,8 @@ struct attribute {
 /* A message in a protocol-neutral form. The slices point into the stored message,
  * body_buffer or text_buffer. */
 struct content {
+    /* After content_init(), the body in the encoding that `type` names. After content_init_raw(),
+     * the body without an encoding. */
     struct slice body;
     uint8_t type; /* BODY_TEXT or BODY_BINARY */
     /* True if the body is an SNS notification (protocol/content/notification.h). The
@@ -53,6 +55,13 @@ void content_init(struct content *c,
                   const struct blob *message,
                   const struct message_fields *fields,
                   enum attributes_kind own);
+/* Works like content_init(), but c->body has neither JSON escapes nor base64. A body of the type
+ * BODY_TEXT may then be invalid UTF-8. */
+void content_init_raw(struct content *c,
+                      const struct uuid *id,
+                      const struct blob *message,
+                      const struct message_fields *fields,
+                      enum attributes_kind own);
 /* Adds the labels of a message from a topic, which are its kind and its subject, to the
  * converted attributes. The kind gets the attribute name "kind", and the subject gets
  * the name "topic". An existing attribute with that name is not replaced. This is for

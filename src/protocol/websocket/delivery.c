@@ -1,15 +1,18 @@
 /* Formats the JSON that the server pushes to a client: deliveries, revocations, live
- * statistics and notifications. reply.c formats the replies to requests.
+ * statistics and notifications. Also formats a delivery as the entry of a batch. reply.c formats
+ * the replies to requests.
  *
  * A message is formatted for each delivery, so the space for its usual fields is
  * reserved in one step and the fields are then copied in. */
 #include "base/text.h"
 #include "protocol/content/content.h"
 #include "protocol/content/system_attributes.h"
+#include "protocol/websocket/batch.h"
 #include "protocol/websocket/put.h"
 #include "protocol/websocket/reply.h"
 
 #include <assert.h>
+#include <string.h>
 
 #define ID_FIELD         "\"id\":\""
 #define KEY_FIELD        "\"publisherkey\":\""
@@ -58,16 +61,9 @@ put_system_attributes(const struct delivery *d, struct bytes *out)
     }
 }
 
-/* Writes the fields that extend the base protocol. */
 static void
-put_additions(const struct delivery *d, const struct content *c, struct bytes *out)
+put_attributes(const struct content *c, struct bytes *out)
 {
-    if (d->fields.envelope_size > 0)
-        put_system_attributes(d, out);
-    if (d->deliveries > 0) {
-        bytes_put_text(out, ",\"deliveries\":");
-        bytes_put_decimal(out, d->deliveries);
-    }
     if (c->own.size == 0 && c->attribute_count == 0)
         return;
     bytes_put_text(out, ATTRIBUTES_FIELD);
@@ -81,6 +77,19 @@ put_additions(const struct delivery *d, const struct content *c, struct bytes *o
     }
     if (c->attribute_count > 0)
         bytes_put_u8(out, '}');
+}
+
+/* Writes the fields that extend the base protocol. */
+static void
+put_additions(const struct delivery *d, const struct content *c, struct bytes *out)
+{
+    if (d->fields.envelope_size > 0)
+        put_system_attributes(d, out);
+    if (d->deliveries > 0) {
+        bytes_put_text(out, ",\"deliveries\":");
+        bytes_put_decimal(out, d->deliveries);
+    }
+    put_attributes(c, out);
 }
 
 size_t
@@ -124,6 +133,55 @@ void
 delivery_format(const struct delivery *delivery, struct bytes *out)
 {
     (void)delivery_format_around(delivery, (struct body_gap){0, 0}, out);
+}
+
+/* The offsets of the fixed fields in the entry of a delivery batch. The id is at offset 0. */
+enum {
+    ENTRY_RECEIVED_MS = UUID_SIZE,
+    ENTRY_DELIVERIES = ENTRY_RECEIVED_MS + 8,
+    ENTRY_TYPE = ENTRY_DELIVERIES + 4,
+    ENTRY_KEY_SIZE,
+    ENTRY_OTHERS_SIZE,
+    ENTRY_BODY_SIZE = ENTRY_OTHERS_SIZE + 4,
+    ENTRY_FIXED_BYTES = ENTRY_BODY_SIZE + 4,
+};
+
+/* Appends a JSON object with the fields of a delivery that a batch has no binary form for, or nothing
+ * if the delivery has no such field. Returns the number of appended bytes. */
+static uint32_t
+put_other_fields(const struct delivery *d, const struct content *c, struct bytes *out)
+{
+    size_t begin = out->size;
+    if (d->fields.envelope_size > 0)
+        put_system_attributes(d, out);
+    put_attributes(c, out);
+    if (out->size > begin) {
+        out->data[begin] = '{'; /* Replaces the comma before the first field. */
+        bytes_put_u8(out, '}');
+    }
+    return (uint32_t)(out->size - begin);
+}
+
+void
+ws_batch_put_delivery(const struct delivery *d, size_t skipped_bytes, struct bytes *out)
+{
+    struct content c;
+    content_init_raw(&c, &d->id, d->body, &d->fields, ATTRIBUTES_JSON);
+    assert(skipped_bytes <= c.body.size);
+    size_t begin = out->size;
+    (void)put_data(bytes_extend(out, ENTRY_FIXED_BYTES + c.key.size) +
+                       ENTRY_FIXED_BYTES,
+                   c.key.data, c.key.size);
+    uint32_t others_bytes = put_other_fields(d, &c, out);
+    bytes_put(out, c.body.data + skipped_bytes, c.body.size - skipped_bytes);
+    uint8_t *entry = memcpy(out->data + begin, d->id.b, UUID_SIZE);
+    put_u64(entry + ENTRY_RECEIVED_MS, d->fields.received_ms);
+    put_u32(entry + ENTRY_DELIVERIES, d->deliveries);
+    entry[ENTRY_TYPE] = c.type;
+    entry[ENTRY_KEY_SIZE] = (uint8_t)c.key.size;
+    put_u32(entry + ENTRY_OTHERS_SIZE, others_bytes);
+    put_u32(entry + ENTRY_BODY_SIZE, (uint32_t)c.body.size);
+    content_fini(&c);
 }
 
 uint32_t

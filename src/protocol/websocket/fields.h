@@ -1,9 +1,12 @@
 /* Declares the field readers and the other functions that the files of the request
- * parser share. Private to request*.c and control.c. */
+ * parser share. Private to request*.c, batch_parse.c and control.c. */
 #ifndef HF_PROTOCOL_WEBSOCKET_FIELDS_H
 #define HF_PROTOCOL_WEBSOCKET_FIELDS_H
 
 #include "protocol/websocket/request.h"
+
+#define PUBLISH_DURABILITY_MAX 2
+#define PUBLISH_TTL_MAX_SECS   (UINT32_MAX / 1000)
 
 struct request_parser {
     struct json_object object;
@@ -58,6 +61,16 @@ bool publish_read(struct request_parser *p,
                   const struct request_source *source,
                   struct publish_fields *out,
                   uint16_t *code) MUST_USE;
+
+/* Returns true if `key`, which must be UTF-8, is not empty and has only characters that are allowed
+ * in a message key. */
+bool publish_is_valid_key(struct slice key, bool is_extended);
+
+/* Validates the attributes of a publish. `text` must be UTF-8, and is valid if it is a JSON object of
+ * strings. Returns `text`, and adds the decoded size of the names and values to *counted_bytes.
+ * Returns an empty slice if the object is empty, or after adding FAILURE_ATTRIBUTES to *code. */
+struct slice
+publish_read_attributes(struct slice text, size_t *counted_bytes, uint16_t *code);
 
 /* Reads the fields of a redrive command in p->object and adds any failure to *code.
  * Always returns true. */

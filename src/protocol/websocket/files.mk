@@ -1,6 +1,8 @@
 # The WebSocket protocol: frames, and the JSON requests and replies that they carry.
 noinst_LIBRARIES += src/protocol/websocket/libwebsocket.a
 src_protocol_websocket_libwebsocket_a_SOURCES = \
+	src/protocol/websocket/batch.h \
+	src/protocol/websocket/batch_format.c src/protocol/websocket/batch_parse.c \
 	src/protocol/websocket/control.c src/protocol/websocket/control.h \
 	src/protocol/websocket/deflate.c src/protocol/websocket/deflate.h \
 	src/protocol/websocket/delivery.c \

@@ -126,6 +126,10 @@ size_t ws_encode_begin(struct bytes *out);
  * is shorter than 126 or longer than 65535 bytes, because the header then has a
  * different size. */
 void ws_encode_end(struct bytes *out, size_t begin, enum ws_opcode opcode);
+/* Reverses ws_encode_end() for the last frame in out, which starts at offset `begin` and has a
+ * payload of at most 65535 bytes. The caller can then extend the payload and complete the frame
+ * again. Returns the offset of the payload. */
+size_t ws_encode_reopen(struct bytes *out, size_t begin);
 /* Completes a frame like ws_encode_end() when part of its payload is sent from another
  * buffer. The parameter `elsewhere` is the size of that part in bytes. Pass is_packed
  * as true if the payload was compressed with ws_compress_payload(). */

@@ -75,6 +75,20 @@ ws_encode_end(struct bytes *out, size_t begin, enum ws_opcode opcode)
     end_frame(out, begin, (uint8_t)(FINAL | opcode), 0);
 }
 
+size_t
+ws_encode_reopen(struct bytes *out, size_t begin)
+{
+    size_t length = out->data[begin + 1];
+    assert(length <= 126);
+    if (length < 126) {
+        size_t header = header_size(length);
+        (void)bytes_extend(out, HEADER_RESERVED - header);
+        memmove(out->data + begin + HEADER_RESERVED, out->data + begin + header,
+                length);
+    }
+    return begin + HEADER_RESERVED;
+}
+
 void
 ws_encode_end_around(struct bytes *out,
                      size_t begin,

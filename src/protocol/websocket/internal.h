@@ -8,6 +8,9 @@
 #include "protocol/websocket/request.h"
 #include "protocol/websocket/websocket.h"
 
+/* The estimated size of a short reply, and of the result of one entry of a batch. */
+#define REPLY_SMALL 128
+
 /* The most recently compressed long message. It is cached for queues of the type
  * "copy", in which every subscriber receives the same bytes. */
 struct packed_body {
@@ -43,6 +46,11 @@ struct websocket {
     /* True for a client that has logged in in extended mode. Its messages are limited
      * by LIMIT_EXTENDED_FRAME_BYTES instead of max-ws-msg-len. */
     bool has_extended_limit;
+    bool has_batches; /* True if the login has enabled batches (batch.h). */
+    /* The size of the last frame with a delivery batch, or 0 if it accepts no further entry. */
+    uint32_t open_frame_bytes;
+    /* The results so far of a client's batch whose remaining requests are still pending. */
+    struct bytes results;
     struct request_source source;
     struct login *login;
     struct control_conn *control; /* Owned. NULL unless this is a control connection. */

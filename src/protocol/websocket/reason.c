@@ -76,6 +76,12 @@ reason_put(const struct request *request, struct bytes *out)
         return;
     }
     switch (reply->code) {
+    case FAILURE_JSON:
+        if (reply->number != 0)
+            bytes_put_text(
+                out, "The binary message is not a valid batch for this role, or it has "
+                     "more than 1024 entries or 256 KiB.");
+        break;
     case FAILURE_NO_DATA:
         bytes_put_text(out, "Invalid date, don't have data before ");
         put_time(out, reply->number / 1000);

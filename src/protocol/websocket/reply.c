@@ -125,7 +125,7 @@ put_list(const struct reply *reply, struct bytes *out)
         at = put_column(at, message_frame_size(view));
         at = put_column(at, view->fields.delay_secs);
         at = put_column(at, view->fields.durability);
-        at = put_column(at, view->fields.type);
+        at = put_column(at, body_public_type(view->fields.type));
         at = put_column(at, view->fields.received_ms / 1000);
         out->size = (size_t)(at - out->data);
         if (reply->is_detailed)
@@ -314,7 +314,7 @@ put_end(const struct request *r, struct bytes *out)
         put_number_field(
             out, ",\"consumer-timeout-secs\":", settings->consumer_timeout_secs);
         put_number_field(out, ",\"max-subscriber-capacity\":", settings->max_capacity);
-        bytes_put_u8(out, '}');
+        bytes_put_text(out, r->login->has_batches ? "},\"batch\":true" : "}");
     }
     bytes_put_u8(out, '}');
 }

@@ -110,6 +110,8 @@ read_login(struct request_parser *p, struct login_fields *f, uint16_t *code)
     f->type = (enum queue_type)type;
     if (f->role != ROLE_ADMIN)
         (void)field_bool(json_find(&p->object, "extended"), &f->is_extended);
+    if (f->is_extended && f->type == QUEUE_DISTRIBUTE)
+        (void)field_bool(json_find(&p->object, "batch"), &f->has_batches);
     const struct request_source source = {
         .role = f->role, .type = f->type, .is_extended = f->is_extended};
     switch (f->role) {

@@ -13,7 +13,6 @@
 
 #include <string.h>
 
-#define DURABILITY_MAX     2
 /* The extra space that json_escape() reserves. */
 #define ESCAPE_SLACK_BYTES 64
 
@@ -114,9 +113,8 @@ is_control_at(const uint8_t *at)
     return at[0] < ' ' || at[0] == 0x7f || (at[0] == 0xc2 && at[1] < 0xa0);
 }
 
-/* Checks a message key, which must be valid UTF-8. */
-static bool
-is_valid_key(struct slice key, bool is_extended)
+bool
+publish_is_valid_key(struct slice key, bool is_extended)
 {
     for (size_t i = 0; i < key.size; i++)
         if (is_extended ? is_control_at(key.data + i) : !is_key_char(key.data[i]))
@@ -213,14 +211,14 @@ read_options(const struct members *m,
             !field_integer(m->delay, 0, max_delay_secs, &f->delay_secs))
             code_add(code, FAILURE_DELAY);
         if (m->durability != NULL &&
-            !field_byte(m->durability, 0, DURABILITY_MAX, &f->durability))
+            !field_byte(m->durability, 0, PUBLISH_DURABILITY_MAX, &f->durability))
             code_add(code, FAILURE_DURABILITY);
         if (m->priority != NULL &&
             !field_byte(m->priority, 1, MESSAGE_PRIORITIES, &f->priority))
             code_add(code, FAILURE_PRIORITY);
     }
     if (m->ttl != NULL && (type == QUEUE_COPY ||
-                           !field_integer(m->ttl, 1, UINT32_MAX / 1000, &f->ttl_ms)))
+                           !field_integer(m->ttl, 1, PUBLISH_TTL_MAX_SECS, &f->ttl_ms)))
         code_add(code, FAILURE_TTL);
     f->ttl_ms *= 1000;
 }
@@ -252,11 +250,8 @@ read_sequence(const struct members *m, struct publish_fields *f, uint16_t *code)
  * that padding cannot evade the limit. */
 #define ATTRIBUTE_TEXT_PER_BYTE 8
 
-/* Validates the attributes, which must be an object of strings, and returns their
- * original JSON text. Adds the decoded size of their names and values to *counted_bytes.
- * Returns an empty slice if the object is empty or invalid. */
-static struct slice
-read_attributes(const struct json_member *m, size_t *counted_bytes, uint16_t *code)
+struct slice
+publish_read_attributes(struct slice text, size_t *counted_bytes, uint16_t *code)
 {
     struct json_walk walk;
     struct json_item item;
@@ -264,19 +259,20 @@ read_attributes(const struct json_member *m, size_t *counted_bytes, uint16_t *co
     size_t value_size = 0;
     size_t size = 0;
     size_t count = 0;
-    json_walk_begin(&walk, m->value);
-    bool is_valid = m->type == JSON_OBJECT && json_walk_next(&walk, &item);
+    json_walk_begin(&walk, text);
+    bool is_valid = json_walk_next(&walk, &item) && item.type == JSON_OBJECT;
     for (; is_valid && json_walk_next(&walk, &item); count++) {
         is_valid = item.type == JSON_STRING && item.key.size > 0 &&
                    json_unescaped_size(item.key, &name_size) == ST_OK &&
                    json_unescaped_size(item.raw, &value_size) == ST_OK;
         size += name_size + value_size;
     }
+    is_valid = is_valid && json_walk_is_done(&walk);
     if (count > 0)
-        *counted_bytes += max_u64(size, m->value.size / ATTRIBUTE_TEXT_PER_BYTE);
+        *counted_bytes += max_u64(size, text.size / ATTRIBUTE_TEXT_PER_BYTE);
     if (!is_valid)
         code_add(code, FAILURE_ATTRIBUTES);
-    return is_valid && count > 0 ? m->value : slice_of(NULL, 0);
+    return is_valid && count > 0 ? text : slice_of(NULL, 0);
 }
 
 /* Copies a string field to buffer, because the unescaped text may be in p->scratch,
@@ -356,7 +352,7 @@ read_fields(struct request_parser *p,
     f.uses_default_delay &= m->delay == NULL;
     if (m->key != NULL && type == QUEUE_DISTRIBUTE) {
         parts.key = copy_text(p, m->key, key, sizeof key);
-        if (!is_valid_key(parts.key, source->is_extended))
+        if (!publish_is_valid_key(parts.key, source->is_extended))
             code_add(code, FAILURE_KEY);
     }
     if (m->dedup != NULL) {
@@ -370,8 +366,11 @@ read_fields(struct request_parser *p,
         parts.labels.kind = copy_label(p, m->kind, kind, sizeof kind);
     if (m->path != NULL)
         parts.labels.subject = copy_label(p, m->path, path, sizeof path);
-    if (m->attributes != NULL)
-        parts.attributes = read_attributes(m->attributes, &counted_bytes, code);
+    if (m->attributes != NULL && m->attributes->type != JSON_OBJECT)
+        code_add(code, FAILURE_ATTRIBUTES);
+    else if (m->attributes != NULL)
+        parts.attributes =
+            publish_read_attributes(m->attributes->value, &counted_bytes, code);
     if (parts.attributes.size > 0)
         f.fields.attributes_kind = ATTRIBUTES_JSON;
     if (!read_body(p, m->body, f.fields.type, &parts.body, &counted_bytes, code))

@@ -7,8 +7,13 @@
  * borrowing needs no more records than copying.
  *
  * Compressed payloads are shared in the same way. The subscribers of a copy queue
- * receive identical text, which is compressed only once. */
+ * receive identical text, which is compressed only once.
+ *
+ * A delivery batch never waits for more entries. Its frame is complete after each delivery, and
+ * the next delivery extends that frame if src/net has not tried to write it yet. */
 #include "protocol/websocket/internal.h"
+
+#include "protocol/websocket/batch.h"
 
 #include <assert.h>
 
@@ -18,20 +23,24 @@
 #define LONG_BYTES        (3 * OUTPUT_RECORD_BYTES)
 /* The maximum size of a frame up to its body, including the header. */
 #define BEFORE_BODY_MAX   512
+/* A delivery batch is extended only while its frame is smaller than this, and only by a message that
+ * is also smaller than this. Even after a conversion, the batch is then within the limits of the
+ * protocol. */
+#define EXTEND_MAX_BYTES  OUTPUT_RECORD_BYTES
 
-/* Completes the text frame at offset begin, compressing it if it is large enough and
+/* Completes the frame at offset begin, compressing it if it is large enough and
  * compression was negotiated. */
 static void
-end_frame(struct stream *s, size_t begin)
+end_frame(struct stream *s, size_t begin, enum ws_opcode opcode)
 {
     const struct websocket *ws = s->state;
     const struct websocket_thread_context *context = s->thread_context;
     struct bytes *out = &s->out.data;
     if (ws->window_bits != 0 &&
         out->size - begin >= DEFLATE_MIN_BYTES + HEADER_BYTES_MAX)
-        ws_encode_end_deflate(out, begin, WS_TEXT, context->codec, ws->window_bits);
+        ws_encode_end_deflate(out, begin, opcode, context->codec, ws->window_bits);
     else
-        ws_encode_end(out, begin, WS_TEXT);
+        ws_encode_end(out, begin, opcode);
 }
 
 /* --- Replies --- */
@@ -43,6 +52,7 @@ static void
 begin_extended_mode(struct stream *s, const struct login_fields *login)
 {
     struct websocket *ws = s->state;
+    ws->has_batches = s->wants_raw_bodies = login->has_batches;
     if (login->role == ROLE_SUBSCRIBER)
         s->consumer_timeout_secs = login->settings.consumer_timeout_secs;
     ws->has_extended_limit = true;
@@ -62,6 +72,31 @@ open_protocol(struct stream *s, const struct request *r)
     /* Send the reply in its own TLS record. A client that starts listening for messages
      * only after the login reply would miss deliveries that arrive in the same read. */
     output_end_record(&s->out);
+}
+
+/* Adds the results of one part of a client's batch, and sends them all after the last part. */
+static void
+reply_batch(struct stream *s, const struct request *r)
+{
+    struct websocket *ws = s->state;
+    s->expected_bytes -= (size_t)r->batch->count * REPLY_SMALL;
+    ws_batch_add_results(r, &ws->results);
+    if (!r->batch->has_more) {
+        ws_encode(output_begin(&s->out), WS_BINARY,
+                  slice_of(ws->results.data, ws->results.size));
+        bytes_fini(&ws->results);
+    }
+    s->stored_bytes = ws->results.capacity;
+}
+
+static void
+reply_json(struct stream *s, const struct request *r)
+{
+    const struct websocket_thread_context *context = s->thread_context;
+    struct bytes *out = output_begin(&s->out);
+    size_t begin = ws_encode_begin(out);
+    reply_format(r, &context->options.names, out);
+    end_frame(s, begin, WS_TEXT);
 }
 
 static void
@@ -86,11 +121,10 @@ static void
 reply(struct stream *s, const struct request *r)
 {
     const struct websocket *ws = s->state;
-    const struct websocket_thread_context *context = s->thread_context;
-    struct bytes *out = output_begin(&s->out);
-    size_t begin = ws_encode_begin(out);
-    reply_format(r, &context->options.names, out);
-    end_frame(s, begin);
+    if (r->rpc.kind == RPC_BATCH)
+        reply_batch(s, r);
+    else
+        reply_json(s, r);
     if (ws->phase == WEBSOCKET_LOGIN_WAIT && r->reply.code == 0)
         open_protocol(s, r);
     if (request_is_remote(r))
@@ -167,23 +201,92 @@ put_long(struct stream *s, const struct delivery *d)
         put_plain(s, d);
 }
 
+/* Returns true if the delivery's body is long, and can be sent from the stored message. */
+static bool
+may_borrow(const struct stream *s, const struct delivery *d)
+{
+    return d->fields.body_size >= LONG_BYTES && s->out.borrowed.blob == NULL &&
+           delivery_foreign_bytes(d, s->wants_raw_bodies) == 0 &&
+           d->fields.form != FORM_SNS;
+}
+
+static void
+put_json(struct stream *s, const struct delivery *d)
+{
+    if (may_borrow(s, d)) {
+        put_long(s, d);
+        return;
+    }
+    size_t begin = ws_encode_begin(&s->out.data);
+    delivery_format(d, &s->out.data);
+    end_frame(s, begin, WS_TEXT);
+}
+
+/* Completes the frame of a delivery batch that starts at offset `begin`, and records whether the
+ * next delivery may extend it. A frame that may have been compressed cannot be extended. */
+static void
+end_batch(struct stream *s, size_t begin)
+{
+    struct websocket *ws = s->state;
+    size_t max_bytes = ws->window_bits != 0 ? DEFLATE_MIN_BYTES : EXTEND_MAX_BYTES;
+    bool is_open = s->out.data.size - begin < max_bytes;
+    end_frame(s, begin, WS_BINARY);
+    ws->open_frame_bytes = is_open ? (uint32_t)(s->out.data.size - begin) : 0;
+}
+
+/* Starts a delivery batch with d as its first entry. */
+static void
+put_batch(struct stream *s, const struct delivery *d)
+{
+    struct websocket *ws = s->state;
+    struct bytes *out = &s->out.data;
+    /* Copy the last byte, because output_borrow() requires bytes after the borrowed range. */
+    size_t borrowed_bytes =
+        ws->window_bits == 0 && may_borrow(s, d) ? d->fields.body_size - 1 : 0;
+    size_t begin = ws_encode_begin(out);
+    ws_batch_begin(out, WS_BATCH_DELIVERIES);
+    ws_batch_count(out->data + out->size - WS_BATCH_HEADER_BYTES, 1);
+    ws_batch_put_delivery(d, borrowed_bytes, out);
+    if (borrowed_bytes == 0) {
+        end_batch(s, begin);
+        return;
+    }
+    ws->open_frame_bytes = 0;
+    ws_encode_end_around(out, begin, WS_BINARY, false, borrowed_bytes);
+    output_borrow(&s->out, d->body, 0, borrowed_bytes, 1);
+}
+
+/* Adds d to the delivery batch at the end of the output. */
+static void
+extend_batch(struct stream *s, const struct delivery *d)
+{
+    const struct websocket *ws = s->state;
+    struct bytes *out = &s->out.data;
+    size_t begin = out->size - ws->open_frame_bytes;
+    size_t header = ws_encode_reopen(out, begin);
+    ws_batch_count(out->data + header, 1);
+    ws_batch_put_delivery(d, 0, out);
+    end_batch(s, begin);
+    output_extend_delivery(&s->out, d->charge_bytes);
+}
+
 static void
 deliver(struct stream *s, const struct delivery *d)
 {
     const struct websocket *ws = s->state;
-    struct bytes *out = output_begin_delivery(&s->out);
-    if (out == NULL) {
+    if (ws->open_frame_bytes > 0 && d->body->size < EXTEND_MAX_BYTES &&
+        output_may_extend_delivery(&s->out)) {
+        extend_batch(s, d);
+        return;
+    }
+    if (output_begin_delivery(&s->out) == NULL) {
         s->ending = ENDING_NO_MEMORY;
         return;
     }
-    if (d->fields.body_size < LONG_BYTES || s->out.borrowed.blob != NULL ||
-        d->fields.type == BODY_AMQP || d->fields.form == FORM_SNS) {
-        size_t begin = ws_encode_begin(out);
-        delivery_format(d, out);
-        end_frame(s, begin);
-    } else {
-        put_long(s, d);
-    }
+    if (ws->has_batches)
+        put_batch(s, d);
+    else
+        put_json(s, d);
     output_end_delivery(&s->out, ws->login, d->charge_bytes);
 }
 
@@ -203,7 +306,7 @@ send_push(struct stream *s, const struct rpc_msg *rpc)
         revocation_format(CONTAINER_OF(rpc, const struct revocation, rpc), out);
     else
         push_format(CONTAINER_OF(rpc, const struct push, rpc), out);
-    end_frame(s, begin);
+    end_frame(s, begin, WS_TEXT);
 }
 
 void
@@ -217,6 +320,7 @@ websocket_deliver(struct stream *s, struct rpc_msg *rpc)
     case RPC_LOGOUT:
     case RPC_ADMIN:
     case RPC_TRANSACTION:
+    case RPC_BATCH:
     case RPC_REFUSED:
         reply(s, CONTAINER_OF(rpc, const struct request, rpc));
         break;

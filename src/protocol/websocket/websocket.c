@@ -8,6 +8,7 @@
 #include "protocol/websocket/internal.h"
 
 #include "base/mem.h"
+#include "protocol/websocket/batch.h"
 #include "protocol/websocket/handshake.h"
 #include "rpc/error.h"
 
@@ -15,7 +16,6 @@
 
 /* Pings prevent proxies and NAT devices from dropping an idle connection. */
 #define PING_IDLE_MS   30000
-#define REPLY_SMALL    128
 /* The estimated size of a reply with the settings or with one message's history. */
 #define REPLY_PAGE     4096
 /* The estimated size of a reply with the statistics of one day. */
@@ -94,11 +94,51 @@ on_login(struct stream *s, const struct ws_event *e)
         s->ending = ENDING_SILENT;
 }
 
+/* Sends a part of a batch. Each of its entries counts towards the connection's limits on pending
+ * bytes and expected output like a request of its own. reply_batch() in send.c reverses the
+ * addition to expected_bytes. */
+static void
+send_batch(struct stream *s, struct request *r)
+{
+    const struct client_batch *batch = r->batch;
+    size_t size_bytes = (size_t)batch->count * STREAM_REQUEST_BYTES;
+    for (uint32_t i = 0; batch->publishes != NULL && i < batch->count; i++) {
+        const struct publish_fields *p = &batch->publishes[i];
+        if (p->body != NULL)
+            size_bytes +=
+                (size_t)p->body->size + p->dedup_size + p->kind_size + p->path_size;
+    }
+    s->expected_bytes += (size_t)batch->count * REPLY_SMALL;
+    stream_send_request(s, r, size_bytes, 0);
+}
+
+static void
+on_batch(struct stream *s, struct slice payload)
+{
+    const struct websocket *ws = s->state;
+    struct mail_list requests;
+    if (!ws_batch_parse(&ws->source, payload, &requests))
+        s->ending = ENDING_NO_MEMORY;
+    for (struct mail *mail = requests.first, *next; mail != NULL; mail = next) {
+        struct request *r = CONTAINER_OF(mail, struct request, rpc.mail);
+        next = mail->next;
+        s->is_input_closed = r->ends;
+        if (r->rpc.kind == RPC_BATCH)
+            send_batch(s, r);
+        else
+            stream_send_request(s, r, 0, REPLY_SMALL);
+    }
+}
+
 static void
 on_request(struct stream *s, const struct ws_event *e)
 {
     const struct websocket *ws = s->state;
     const struct websocket_thread_context *context = s->thread_context;
+    if (ws->has_batches && e->opcode == WS_BINARY) {
+        on_batch(s, e->payload);
+        return;
+    }
     struct request *r =
         request_parse(context->parser, &ws->source, e->opcode == WS_TEXT, e->payload);
     if (r == NULL) {
@@ -282,6 +322,7 @@ close_state(struct stream *s)
 {
     struct websocket *ws = s->state;
     ws_decoder_fini(&ws->decoder);
+    bytes_fini(&ws->results);
     control_conn_free(ws->control);
     mem_free(ws);
 }

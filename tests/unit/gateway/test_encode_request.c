@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "round_trip.h"
 #include "rpc/api_request.h"
+#include "rpc/client_batch.h"
 #include "rpc/reattach.h"
 #include "rpc/transaction.h"
 #include "suites.h"
@@ -68,6 +69,8 @@ request_of(enum rpc_kind kind)
     r->oldest_pending_delta = 70000;
     if (kind == RPC_TRANSACTION)
         r->transaction = transaction_new();
+    if (kind == RPC_BATCH)
+        r->batch = client_batch_new(false, 2);
     return r;
 }
 
@@ -176,10 +179,25 @@ START_TEST(a_settle_round_trips)
 }
 END_TEST
 
+START_TEST(a_batch_of_publishes_round_trips)
+{
+    struct request *r = client_batch_request_new(CONN, true, 2);
+    r->batch->entries[0].parser_code = FAILURE_KEY;
+    fill_publish(&r->batch->publishes[1]);
+    struct request *decoded = round_trip(&r->rpc);
+    expect_body(&r->batch->publishes[1], &decoded->batch->publishes[1]);
+    ck_assert_mem_eq(decoded->batch->entries, r->batch->entries,
+                     2 * sizeof *r->batch->entries);
+    ck_assert_mem_eq(decoded->batch->publishes, r->batch->publishes,
+                     2 * sizeof *r->batch->publishes);
+    free_both(r, decoded);
+}
+END_TEST
+
 START_TEST(a_transaction_round_trips)
 {
     static const struct transaction_target targets[] = {
-        {1, "a", true, UINT16_MAX, {1, true, false, true}},
+        {1, "a", true, true, UINT16_MAX, {1, true, false, true}},
         {8, "topics/b", .options = 1}};
     struct request *r = request_of(RPC_TRANSACTION);
     struct transaction *t = r->transaction;
@@ -502,6 +520,7 @@ encode_request_suite(void)
     tcase_add_test(t, a_publish_round_trips);
     tcase_add_test(t, a_settle_round_trips);
     tcase_add_test(t, a_transaction_round_trips);
+    tcase_add_test(t, a_batch_of_publishes_round_trips);
     tcase_add_test(t, a_credit_round_trips);
     tcase_add_test(t, an_admin_request_round_trips);
     tcase_add_loop_test(t, a_parser_error_round_trips_with_any_kind, RPC_LOGIN,

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "round_trip.h"
 #include "rpc/api_request.h"
+#include "rpc/client_batch.h"
 #include "rpc/transaction.h"
 #include "suites.h"
 
@@ -116,6 +117,8 @@ request_of(enum rpc_kind kind, enum reply_shape shape)
     r->reply.shape = shape;
     if (kind == RPC_TRANSACTION)
         r->transaction = transaction_new();
+    if (kind == RPC_BATCH)
+        r->batch = client_batch_new(false, 2);
     return r;
 }
 
