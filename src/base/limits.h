@@ -62,12 +62,14 @@
 /* Limits of one transaction (rpc/transaction.h). */
 #define LIMIT_TRANSACTION_SENDS       10000
 #define LIMIT_TRANSACTION_SETTLEMENTS 10000
-/* The maximum number of different queues and topics that receive the sends. */
+/* The maximum number of different queues and topics to which one transaction sends messages. */
 #define LIMIT_TRANSACTION_TARGETS     1000
-/* The maximum size of all parts. They must fit in one log entry. */
+/* The maximum total size of a transaction's sends and settlements, which must fit in one log
+ * entry. */
 #define LIMIT_TRANSACTION_BYTES       (7u << 20)
-/* Limits the time that the core thread spends on the sends to topics. Each such send counts once
- * for each subscription of its topic. */
+/* The maximum number of message copies that one transaction makes. A send to a topic counts as one
+ * copy for each subscription of the topic. The limit bounds the time that the core thread spends on
+ * a transaction. */
 #define LIMIT_TRANSACTION_COPIES      100000
 
 /* Access keys (rpc/access.h). */
@@ -159,10 +161,10 @@
 #define LIMIT_QUEUES                   10000
 /* The maximum number of subscriptions per topic. */
 #define LIMIT_SUBSCRIPTIONS            2000
-/* The maximum memory of all subscriptions with their filters, without any messages. They may
- * also use at most a quarter of the leader's memory for messages. */
+/* The maximum memory of all subscriptions with their filters, without any messages. If a quarter of
+ * the leader's memory limit for messages is smaller, that quarter is the maximum. */
 #define LIMIT_SUBSCRIPTIONS_BYTES      (64u << 20)
-/* The maximum size of the data that a protocol keeps with a subscription. */
+/* The maximum size of the opaque data that a protocol such as SNS stores with a subscription. */
 #define LIMIT_SUBSCRIPTION_NOTES_BYTES 4096
 /* The maximum size of a topic message's kind, which is a category such as "article". */
 #define LIMIT_KIND_BYTES               64

@@ -14,7 +14,8 @@
 #define TOPIC_NAME_PREFIX_BYTES (sizeof TOPIC_NAME_PREFIX - 1)
 /* The maximum size of a topic's plain name. */
 #define TOPIC_NAME_BYTES        256
-/* The maximum size of the stored name of a queue or topic. It does not fit in 8 bits. */
+/* The maximum size of the stored name of a queue or topic. The value exceeds 255, so a uint8_t
+ * cannot hold the size of a stored name. */
 #define STORED_NAME_BYTES       (TOPIC_NAME_PREFIX_BYTES + TOPIC_NAME_BYTES)
 
 /* Returns true if the name starts with TOPIC_NAME_PREFIX. */

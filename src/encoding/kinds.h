@@ -21,7 +21,8 @@ body_is_raw(enum body_type type)
     return type >= BODY_RAW_TEXT;
 }
 
-/* Returns the type that clients see for a stored body. A raw body has the type of its encoded form. */
+/* Returns the type that clients see for a stored body. Clients see BODY_RAW_TEXT as BODY_TEXT, and
+ * BODY_RAW_BINARY as BODY_BINARY. */
 static inline enum body_type
 body_public_type(enum body_type type)
 {

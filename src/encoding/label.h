@@ -1,4 +1,5 @@
-/* Defines the syntax of a label, which is the kind or the subject of a topic message. */
+/* Defines the syntax of a label. A topic message has two labels: its kind, such as "article", and
+ * its subject, such as "news/sport". */
 #ifndef HF_ENCODING_LABEL_H
 #define HF_ENCODING_LABEL_H
 

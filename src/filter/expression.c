@@ -78,7 +78,8 @@ calculate(const struct evaluator *e,
         return calculate_exact(a.exact, operation, b.exact);
     double x = double_of(a);
     double y = double_of(b);
-    if (operation == '%') /* This extension of JMS applies only to exact numbers. */
+    /* The operator % is an extension of JMS, and is defined only for integers. */
+    if (operation == '%')
         return NULL_OPERAND;
     return operand_approximate(operation == '+'   ? x + y
                                : operation == '-' ? x - y
@@ -152,8 +153,8 @@ evaluate_between(const struct evaluator *e, const struct form_node *n)
     struct operand second =
         compare(e, x, n->is_negated ? RELATION_GREATER : RELATION_LESS | RELATION_EQUAL,
                 evaluate(e, after(low)));
-    /* If the first comparison does not decide the result, the second one gives it, unless
-     * the first one is unknown and the second one does not decide it either. */
+    /* A false comparison decides BETWEEN, and a true comparison decides NOT BETWEEN. If neither
+     * comparison decides the result and one of them is NULL, the result is NULL. */
     if (first.type != OPERAND_NULL)
         return first.exact == n->is_negated ? first : second;
     return second.type != OPERAND_NULL && second.exact == n->is_negated ? second
@@ -173,9 +174,10 @@ skip_character(struct slice text, size_t offset)
     return end;
 }
 
-/* After a mismatch, only the latest LIKE_ANY has to take another character, because it can
- * also absorb whatever an earlier one could. The work is therefore at most the product of the
- * two sizes. */
+/* Returns true if text matches a compiled LIKE pattern. After a mismatch, the search lets the most
+ * recent LIKE_ANY (the wildcard %) match one more character and tries again. It never has to return
+ * to an earlier LIKE_ANY, so the work is at most the size of the text times the size of the
+ * pattern. */
 static bool
 is_like(const struct evaluator *e, struct slice text, struct slice pattern)
 {

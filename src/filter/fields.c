@@ -213,7 +213,8 @@ add_members(struct decoder *d, struct json_walk *w, uint32_t parent)
         struct slice key = unescape(d, item.key, item.has_escaped_key);
         add_json(d, w, &item, entry_for(d, parent, key), false);
     }
-    /* After an early exit, the walk is out of step with the callers, so stop them. */
+    /* If the work limit ended the loop, the JSON parser is still inside this value. Mark the parser
+     * as failed, so that the callers stop too. */
     w->is_bad = w->is_bad || d->view->is_exhausted;
 }
 

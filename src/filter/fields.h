@@ -16,7 +16,8 @@
 
 /* The index that ends a list of entries or values. */
 #define FIELDS_NONE         UINT32_MAX
-/* The number of bytes that one step of the work limit may compare or search. */
+/* Comparing or searching this many bytes counts as one step towards the work limit
+ * (filter/view.h). */
 #define STEP_BYTES          32
 #define AMQP_PROPERTIES_MAX 1024 /* Further application properties are ignored. */
 #define UNESCAPE_BYTES      64   /* The extra space that unescaping may reserve. */
@@ -50,10 +51,13 @@ struct field_table {
     struct value *values;
     uint32_t value_count;
     uint32_t value_capacity;
-    /* False if the body is not a JSON object, or if the message has no attributes. No
-     * condition then matches, not even a test for the absence of a field. */
+    /* False for a table of the body if the body is not a JSON object, and for a table of the
+     * attributes if the message has none. If this is false, no condition matches, not even a test
+     * for the absence of a field. */
     bool is_usable;
-    struct bytes body; /* The body, if it had to be unescaped, decoded or joined. */
+    /* A copy of the message body, if the stored body had to be unescaped, decoded or assembled from
+     * several AMQP sections. */
+    struct bytes body;
     /* The unescaped JSON strings. The buffer is allocated once, with enough space for
      * all strings, so that slices of it stay valid. */
     struct bytes strings;
@@ -71,8 +75,8 @@ view_spend(struct filter_view *view, size_t steps)
     return false;
 }
 
-/* Returns a new table with the attributes of the view's message. The table is
- * incomplete if the view is exhausted afterwards. */
+/* Returns a new table with the attributes of the view's message. If decoding reaches the work
+ * limit, view->is_exhausted is set and the table is incomplete. */
 struct field_table *fields_of_attributes(struct filter_view *view);
 /* Returns a new table like fields_of_attributes(), but for the JSON body. */
 struct field_table *fields_of_body(struct filter_view *view);

@@ -55,11 +55,13 @@ enum op {
     OP_LITERAL,
     OP_PROPERTY, /* The property with the name `text`. */
     OP_HEADER,   /* The header field whose enum jms_header is `variant`. */
-    /* Starts with 0, and applies the `operation` of each child with that child's value. */
+    /* Computes a number from left to right, starting with 0. Each child supplies an operand, and
+     * has the operator for that operand in its field `operation`. */
     OP_ARITHMETIC,
     /* True if the relation between the two children is in the mask `variant`. */
     OP_COMPARE,
-    /* The next four operations test their first child, and observe `is_negated`. */
+    /* The next four operations test the value of their first child. `is_negated` selects the
+     * negated form, such as NOT BETWEEN. */
     OP_BETWEEN,   /* The other two children are the bounds. */
     OP_IN,        /* The other children are string literals. */
     OP_LIKE,      /* The other child is a string literal with the pattern. */

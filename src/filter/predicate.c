@@ -38,8 +38,9 @@ static struct predicate *
 finish(struct builder *b, enum filter_language language, struct slice source)
 {
     const struct form_node *root = builder_node(b, 0);
-    /* The root is an OP_AND. If it has only one child, that child can replace it, unless
-     * predicate_matches() cannot begin at such a node. */
+    /* The root is an OP_AND, which is redundant if it has only one child. Drop the root if that
+     * child is a logical operator or an OP_FIELD, because predicate_matches() can start only at
+     * those nodes. */
     if (root->count > 1 && root[1].count == root->count - 1 && root[1].op <= OP_FIELD)
         root++;
     size_t nodes_size = root->count * sizeof *root;

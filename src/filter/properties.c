@@ -39,8 +39,9 @@ struct properties {
     struct operand headers[JMS_HEADER_COUNT];
 };
 
-/* Unlike amqp_sections_read(), this takes constant time for each section and stops at the
- * body. The message was validated when it was published. */
+/* Finds the sections that precede the body of an AMQP message. Unlike amqp_sections_read(), this
+ * function takes constant time for each section, because it does not validate them. The message was
+ * validated when it was published. */
 static void
 find_sections(struct filter_view *view, struct amqp_sections *sections)
 {
@@ -249,7 +250,8 @@ properties_find(struct filter_view *view, struct slice name)
 
 /* --- Header fields --- */
 
-/* Returns true if a string id begins like an id to which the mapping has added a type. */
+/* Returns true if id starts with one of the prefixes with which the AMQP JMS mapping marks the AMQP
+ * type of a message-id or correlation-id. */
 static bool
 has_type_prefix(struct slice id)
 {
@@ -329,7 +331,7 @@ read_amqp_headers(struct properties *p)
         operand_exact((int64_t)amqp_next_of(&f, AMQP_SIGNED).number);
     v = amqp_next(&f);
     p->headers[JMS_GROUP_ID] = operand_of_amqp(&v);
-    /* JMS has no unsigned type, so the mapping reads the group-sequence as an int. */
+    /* JMS has no unsigned type, so the AMQP JMS mapping reads the group-sequence as an int. */
     v = amqp_next_of(&f, AMQP_UNSIGNED);
     if (v.type != AMQP_NULL)
         p->headers[JMS_GROUP_SEQ] = operand_exact((int32_t)(uint32_t)v.number);

@@ -79,7 +79,8 @@ scalar_parse_number(struct slice text, double *ret_number)
     int64_t point =
         (int64_t)before.size + exponent; /* The index of the first decimal. */
     double number = 0;
-    /* After the last digit, the loop reaches NUMBER_MAX within 30 iterations. */
+    /* A huge exponent cannot make this loop long. Once the digits are used up, each iteration
+     * multiplies the number by 10, so it reaches NUMBER_MAX within 30 iterations. */
     for (int64_t i = 0; i < point && number < NUMBER_MAX && (i < count || number > 0);
          i++)
         number = number * 10 + digit_at(before, after, i);
@@ -234,7 +235,8 @@ scalar_equal_any_case(struct slice a, struct slice b)
         return false;
     struct reader x = reader_of(a);
     struct reader y = reader_of(b);
-    /* Equal results of take_folded() imply equal sizes, so y ends together with x. */
+    /* Characters that take_folded() treats as equal have the same size in bytes, so both readers
+     * reach their ends together. */
     while (x.at < x.end)
         if (take_folded(&x) != take_folded(&y))
             return false;

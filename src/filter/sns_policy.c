@@ -31,11 +31,14 @@
 
 /* The size of a part of a policy, by the two measures that SNS limits. */
 struct cost {
-    uint64_t keys; /* The number of keys with conditions in the largest alternative. */
+    /* The number of keys that have conditions. For "$or", only the alternative with the most keys
+     * counts. */
+    uint64_t keys;
     uint64_t combinations;
 };
 
-/* The wildcard complexity of one key, which is the product of points and patterns. */
+/* The complexity of the wildcard patterns of one key, which SNS limits. Each pattern adds to
+ * `points`, and the complexity is `points` times `patterns`. */
 struct wildcard_cost {
     uint64_t points;
     uint64_t patterns; /* The number of conditions that have points. */
@@ -159,7 +162,8 @@ end_part(struct compiler *c)
 static bool
 compile_wildcard(struct compiler *c, struct slice pattern)
 {
-    /* A pattern without asterisks has one part, for which OP_AND is a plain comparison. */
+    /* The node becomes an OP_WILDCARD at the first asterisk. Without an asterisk, it stays an
+     * OP_AND with one OP_TEXT child, which tests for equality. */
     size_t node = builder_add(c->b, OP_AND);
     unsigned count = 0;
     for (size_t i = 0; i < pattern.size; i++) {
@@ -397,7 +401,7 @@ compile_exists(struct compiler *c, const struct json_item *operand, size_t field
     }
     if (operand->type != JSON_TRUE)
         return FAIL(c, "The operator exists takes true or false");
-    /* SNS documents that the value must be neither null nor empty. */
+    /* SNS documents that {"exists": true} matches only a value that is neither null nor empty. */
     size_t node = builder_add(c->b, OP_NOR);
     builder_add(c->b, OP_IS_NULL);
     builder_add_text(c->b, OP_TEXT, slice_from_text(""));
@@ -474,8 +478,9 @@ is_operator(struct compiler *c, struct slice name)
            is_word(c, name, "cidr");
 }
 
-/* Returns true if the list that the walk has just entered has two or more objects, and
- * none of their keys is an operator. For any other list, "$or" is an ordinary key. */
+/* Returns true if the value of a "$or" key is a list of alternatives. c->walk must have just
+ * entered the list. The list must have two or more objects, and none of their keys may be an
+ * operator. For any other list, "$or" is an ordinary key. */
 static bool
 has_alternatives(struct compiler *c)
 {
@@ -553,8 +558,8 @@ compile_member(struct compiler *c,
     return is_valid;
 }
 
-/* Compiles the members of the object that the walk has just entered. The caller places
- * the resulting nodes below an OP_AND. */
+/* Compiles the members of the object that c->walk has just entered. The caller places the resulting
+ * nodes below an OP_AND. */
 static bool
 compile_members(struct compiler *c, unsigned depth, struct cost *ret_cost)
 {

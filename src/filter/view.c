@@ -1,4 +1,5 @@
-/* Implements the view of a message. match.c creates its tables when it needs them. */
+/* Initializes and frees the view through which filters read a message. The view's tables of decoded
+ * fields are created later, when a predicate first needs them. */
 #include "filter/view.h"
 
 #include "filter/fields.h"

@@ -28,7 +28,7 @@ struct message_source {
     const struct uuid *id; /* NULL if the message has no id yet. */
     uint64_t received_ms;
     uint32_t deliveries; /* The number of earlier deliveries. */
-    uint8_t priority;    /* The queue priority, in which 1 is the most urgent. */
+    uint8_t priority;    /* The priority in the queue. 1 is the most urgent. */
     uint8_t durability;
 };
 

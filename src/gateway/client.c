@@ -278,8 +278,8 @@ gateway_client_find_request(struct gateway_client *client, uint32_t number)
     return NULL;
 }
 
-/* A client's publishes are consecutive in a log entry, so the request that the
- * previous call found and the request after it are tried first. */
+/* A client's publishes are consecutive in a log entry. The search therefore starts at the request
+ * that the previous call found, and at the request after that one. */
 struct slice
 gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint16_t part)
 {
@@ -380,7 +380,9 @@ remove_sent_sorted(struct gateway_client *client,
     memmove(client->sent + client->sent_from, first, kept * sizeof *first);
 }
 
-/* Remembers the message of a confirmed settlement if the client has declared it undeliverable. */
+/* Remembers a message that an AMQP consumer has returned with undeliverable-here, so that the
+ * gateway can tell a new leader not to deliver it to that consumer. Call this after the leader has
+ * confirmed the settlement. */
 static void
 record_exclusion(struct gateway_client *client, const struct settle_fields *settle)
 {

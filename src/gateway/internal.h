@@ -11,7 +11,8 @@
  *   API ──login──► LOGGING_IN ──accepted──► OPEN ──closing reply or RPC_CLOSE──► ENDED
  *                      └──────────────────── rejected ─────────────────────────────┘ */
 enum gateway_client_phase {
-    /* Sends only API requests or transactions without a login, and is freed between them. */
+    /* The client has no login, and sends only API requests or transactions. The gateway frees it
+     * whenever it has no pending request. */
     GATEWAY_CLIENT_API,
     GATEWAY_CLIENT_LOGGING_IN,
     /* Logged in. Only such clients are restored on the new leader after a failover. */
@@ -37,7 +38,8 @@ struct gateway_client {
     /* For a consumer, its identity (rpc/identity.h), which the gateway sends to a new
      * leader after a failover. NULL for other clients. */
     struct client_identity *identity;
-    /* An AMQP consumer's selector and exclusions, which a new leader also needs. Each may be NULL. */
+    /* An AMQP consumer's JMS selector, and the messages that the consumer has returned with
+     * undeliverable-here. The gateway sends both to a new leader. Each may be NULL. */
     struct blob *selector;
     struct recent_exclusions *exclusions;
     /* The client's unacked deliveries are sent[sent_from] to sent[sent_end - 1], oldest

@@ -29,8 +29,8 @@ enum account_counter {
      * messages. */
     ACCOUNT_MESSAGES,
     ACCOUNT_SHARED, /* The data that the copies of a topic message share, counted once. */
-    /* The same data, counted once for each resident copy that can be paged out. Such a copy gets
-     * data of its own on disk. */
+    /* The data in ACCOUNT_SHARED, but counted once for each copy that is in memory and can be paged
+     * out. Copies do not share their data on disk. */
     ACCOUNT_COPIES,
     ACCOUNT_DEDUPS,
     ACCOUNT_PRODUCERS, /* The producers, without their in-flight windows. */
@@ -125,7 +125,8 @@ account_memory_bytes(const struct account *a)
            a->bytes[ACCOUNT_SUBSCRIPTIONS];
 }
 
-/* Returns by how much the account would grow if its copies of topic messages were paged out. */
+/* Returns the number of bytes by which the account would grow if its copies of topic messages were
+ * paged out. Copies share their data in memory, but not on disk. */
 static inline uint64_t
 account_unsharing_bytes(const struct account *a)
 {

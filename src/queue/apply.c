@@ -467,7 +467,8 @@ refers_to_session(enum record_type type)
            type == RECORD_SESSION_CLOSE || type == RECORD_SESSION_REATTACH;
 }
 
-/* Returns false if the record, whose queue is q, needs a subscription that does not exist. */
+/* Returns false if the record refers to a subscription that does not exist. q is the queue or topic
+ * to which the record applies. */
 static bool
 has_its_subscription(const struct state *s,
                      const struct queue *q,

@@ -9,9 +9,10 @@
 #include <assert.h>
 #include <string.h>
 
-/* How long the old dedup-scope can stay in force after a change. */
+/* How long a queue may keep using its previous dedup-scope after that setting changes. */
 #define SCOPE_CHANGE_MS 60000
-/* The first byte of an id that is combined with a message key. UTF-8 text never contains it. */
+/* The first byte of the id that dedup_scoped_id() derives from a deduplication id and a message
+ * key. UTF-8 text never contains this byte. */
 #define SCOPED_MARK     0xff
 
 static struct dedup *

@@ -83,16 +83,17 @@ envelope_of(const struct blob *body, const struct message_fields *f)
         slice_of(body->data + body->size - f->envelope_size, f->envelope_size));
 }
 
-/* The bytes of a subscription's id from this offset on are its mask. The mask consists of five
- * random bytes and the big-endian number slot + 1 (queue/topic_fields.h), and determines the rest
- * of the id.
+/* The offset of the mask in a subscription's id. The mask is the end of the id, and the start of
+ * the id is computed from it. It consists of five random bytes and the big-endian number slot + 1,
+ * where the slot is the subscription's unique number in its topic (queue/topic_fields.h).
  *
- * A copy of a message that needs an id of its own gets the publish id XOR the mask. That changes
- * only random bits, so the copy's id sorts like the publish id. The slot makes the ids of all
- * copies of one message distinct. */
+ * If a subscription's copy of a message needs an id of its own, that id is the published message's
+ * id XOR the mask. The XOR changes only random bits, so both ids sort alike. The slot makes the ids
+ * of all copies of one message distinct. */
 #define SUBSCRIPTION_MASK_AT 9
 
-/* Returns the subscription id whose mask is that of `mask`. It is formatted as a version 4 UUID. */
+/* Returns a complete subscription id, formatted as a version 4 UUID. The id is computed from the
+ * bytes of `mask` that start at SUBSCRIPTION_MASK_AT. */
 static inline struct uuid
 subscription_id_from_mask(struct uuid mask)
 {

@@ -65,7 +65,8 @@ uint32_t events_add(struct state *s, const struct record_event *fields);
 /* Counts a new dead letter of q, so that the next notification about dead letters
  * reports it. The message counts whether it stays in q or moves to another queue. */
 void events_count_dead_letter(struct state *s, struct queue *q);
-/* Counts messages that a subscription of q has missed, for the queue's next notification. */
+/* Records that a subscription of q has lost `count` messages. The next notification about q reports
+ * them to operators. */
 void events_count_missed(struct state *s, struct queue *q, uint64_t count);
 
 /* --- Internal to src/queue. man/holdfast-files.5 defines the encodings --- */

@@ -63,8 +63,9 @@ struct message *keys_ready(const struct queue *q, uint64_t now_ms);
 struct message *
 keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms);
 
-/* Returns true if the waiting message m is the next one of its message key, the key may have
- * another message in flight, and no segment for that key holds m back at now_ms. */
+/* Returns true if the waiting message m is the next one of its message key, and that key may have
+ * another message in flight. Returns false if, at now_ms, m must wait for paged-out messages with
+ * the same key. */
 bool keys_is_next(const struct message *m, uint64_t now_ms);
 
 /* Returns the resident message that directly precedes m in its message key, or NULL. key-mode

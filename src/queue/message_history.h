@@ -51,8 +51,9 @@ enum msg_history_kind {
 
 struct msg_history_event {
     uint64_t at_ms;
-    /* The number of the session that received or had the message, or 0. An event of the kind
-     * MSG_HISTORY_ATTEMPT has no session, and stores record_lease.attempt here. */
+    /* The number of the consumer session that received or had the message, or 0. An event of the
+     * kind MSG_HISTORY_ATTEMPT has no session, and instead stores record_lease.attempt, which
+     * identifies the receive request. */
     uint64_t session;
     uint8_t kind;
 };

@@ -35,8 +35,8 @@
 #define METADATA_THROUGHPUT_LIMIT "FifoThroughputLimit"
 /* The value of FifoThroughputLimit that requires the setting dedup-scope=key. */
 #define METADATA_PER_GROUP        "perMessageGroupId"
-/* A topic that SNS has created has this attribute. A request cannot reach such a topic by its plain
- * name, because SQS must report that no queue has that name. */
+/* Marks a topic that was created through SNS. An API request cannot reach such a topic by its name
+ * without TOPIC_NAME_PREFIX, because SQS must report that no queue has that name. */
 #define METADATA_CREATED_BY       "createdBy"
 /* A topic that an AMQP link has created on first use has this attribute. Only such a topic is
  * deleted after delete-unused-secs. */
@@ -50,11 +50,11 @@ enum metadata_kind {
 enum metadata_change {
     METADATA_SET,
     METADATA_REMOVE, /* Removes the entry if it exists. The value is ignored. */
-    /* Sets the entry unless it exists. A request to create a queue that already exists
-     * succeeds whatever value that queue has for the entry. */
+    /* Sets the entry only if it is missing. If a create request finds that the queue already
+     * exists, a different value of this entry is not a conflict. */
     METADATA_DEFAULT,
-    /* Sets the entry to the value that a missing entry stands for. A request to create a queue
-     * that already exists therefore also succeeds if that queue lacks the entry. */
+    /* Sets the entry to a value that means the same as a missing entry. If a create request finds
+     * that the queue already exists, it is not a conflict if that queue lacks the entry. */
     METADATA_RESET,
     /* Appends a statement to the attribute Policy, which must exist. The name is the
      * statement's Sid, and the value is the statement as a JSON object. */

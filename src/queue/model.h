@@ -245,8 +245,8 @@ struct queue_totals {
 struct notified {
     uint64_t dead_ms;    /* The time of the last notification about dead letters. */
     uint64_t dead_since; /* The number of new dead letters since dead_ms. */
-    /* The time of the last notification that the queue's subscriptions missed messages,
-     * because those were trimmed from an archive before they were read. */
+    /* The time of the last notification about missed messages. A subscription of the queue misses a
+     * message if the topic's archive is trimmed before the subscription has read that message. */
     uint64_t missed_ms;
     uint64_t missed_since; /* The number of such messages since missed_ms. */
 };
@@ -283,8 +283,8 @@ struct queue {
     struct tree messages; /* Waiting and in-flight messages by id. */
     struct tree dead;     /* Dead letters by id. */
     struct tree waiting;  /* Waiting messages in delivery order (queue/waiting.h). */
-    /* Leader only. If it is not NULL, this struct collects the positions at which messages become
-     * deliverable (queue/waiting.h). */
+    /* Leader only. Collects the positions at which messages become deliverable, for consumers that
+     * search the queue (queue/waiting.h). May be NULL. */
     struct waiting_changes *waiting_changes;
     /* Leased messages by the end of their lease (queue/leased.h). */
     struct tree leased;
@@ -393,15 +393,17 @@ message_attempts(const struct message *m)
     return own > m->delivery.node_losses ? own - m->delivery.node_losses : 0;
 }
 
-/* Returns the maximum capacity of an AMQP link's session or of another session. */
+/* Returns the maximum number of unacknowledged messages that a consumer session may request.
+ * is_link is true for the session of an AMQP link. */
 static inline uint32_t
 session_capacity_limit(bool is_link)
 {
     return is_link ? LIMIT_LINK_CAPACITY : LIMIT_CAPACITY;
 }
 
-/* Returns true if the message has had max-deliveries in a queue whose exhaust-on is
- * `delivery`. The leader must then dead-letter or discard it instead of delivering it. */
+/* Returns true if the message has reached max-deliveries and its queue has the setting
+ * exhaust-on=delivery. The leader must then dead-letter or discard the message instead of
+ * delivering it. */
 static inline bool
 message_is_exhausted(const struct message *m)
 {

@@ -59,7 +59,9 @@ struct record {
         struct record_task_step step;
         struct subscription_fields subscription;
         struct record_feed feed;
-        struct slice matches; /* For MATCHES, a bitmap of 1 to MATCHES_BYTES bytes. */
+        /* For MATCHES, a bitmap of the subscriptions whose filters match, in 1 to MATCHES_BYTES
+         * bytes. */
+        struct slice matches;
         struct daily_tasks daily_tasks;
         struct record_page_out page_out;
         struct record_page_in page_in;

@@ -177,8 +177,9 @@ struct record_lease {
     uint32_t lease;
     uint64_t until_ms;            /* The end of the lease. */
     struct credential credential; /* The credential of the client that asked for it. */
-    /* For LEASE, the receive attempt and the message's position in its reply (broker/attempts.h), or
-     * 0 if the receive request cannot be repeated. */
+    /* For LEASE, combines a hash of the client's id for the receive request with the message's
+     * position in the reply, so that a repeated request gets the same reply (broker/attempts.h). 0
+     * if the request has no such id. */
     uint64_t attempt;
 };
 

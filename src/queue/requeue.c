@@ -185,14 +185,17 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     uint64_t ready_ms = how->ready_ms;
     if (ready_ms == 0)
         ready_ms = how->now_ms + (counts ? retry_delay_ms(m) : 0);
-    /* An exhausted message returns to its old position, so that the next delivery from the queue
-     * dead-letters it, however long the queue is. */
+    /* With exhaust-on=delivery, a leased message that has reached max-deliveries returns to its old
+     * position. The next delivery from the queue then dead-letters it, however long the queue
+     * is. */
     bool is_in_place = counts && m->state == MESSAGE_LEASED && message_is_exhausted(m);
     if (is_in_place)
         ready_ms = m->ready_ms;
     uint64_t order = is_in_place || keys_keep_order(m->queue) ? m->order : how->order++;
     struct message_position position = message_waiting_position(m, order, ready_ms);
-    /* If the count of node losses is at its maximum, the delivery is not counted at all. */
+    /* A delivery that ended because a node was lost must not count towards max-deliveries.
+     * node_losses normally offsets it. If node_losses cannot grow any further, subtract the
+     * delivery instead. */
     position.deliveries -=
         !counts || (how->is_node_loss && m->delivery.node_losses == UINT8_MAX);
     if (how->is_retry && position.delivery.retries < LIMIT_RETRIES)
@@ -250,9 +253,10 @@ message_dead_letter(struct state *s,
     events_count_dead_letter(s, m->queue);
     if (how->dead_letter_cb != NULL)
         how->dead_letter_cb(how->ctx, q);
-    /* A dead letter that stays in its own queue counts towards that queue's limits. A
-     * dedicated queue's dead letters always move, because its subscriptions stop adding
-     * messages while its dead-letter queue is full (broker/backfill.c). */
+    /* If the dead-letter queue is full, the dead letter stays in its own queue and counts towards
+     * that queue's limits. The exception is a dedicated queue (queue/subscription.h). Its dead
+     * letters always move, because its subscriptions stop adding messages while its dead-letter
+     * queue is full (broker/backfill.c). */
     if (to != NULL && !q->is_dedicated && queue_is_full_for(to, message_cost_bytes(m)))
         to = NULL;
     if (to == NULL || copy != NULL || reason == DEAD_DAMAGED) {

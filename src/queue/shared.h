@@ -19,13 +19,14 @@ struct shared_body {
     /* The number of messages that use the blob, including messages that only the undo
      * log retains. */
     uint32_t message_count;
-    /* The part of message_count that is in dedicated queues. It excludes the messages in
-     * dead-letter queues and in the undo log. */
+    /* The part of message_count that is in dedicated queues (queue/subscription.h). It excludes the
+     * messages in dead-letter queues and in the undo log. */
     uint32_t dedicated_count;
     /* The generation number of the last snapshot that wrote the blob. */
     uint32_t snapshot_generation;
-    /* The queue number and id of the copy with which the last snapshot wrote the blob. The
-     * snapshot's other copies refer to that copy instead of repeating the data. */
+    /* Identifies the one copy of the topic message whose frame contains the blob in the last
+     * snapshot. The other copies in that snapshot refer to this queue number and id instead of
+     * repeating the data. */
     uint32_t snapshot_queue;
     struct uuid snapshot_id;
 };

@@ -113,8 +113,8 @@ read_first_copy(const struct state *s, struct reader *r, uint8_t *ret_form)
     return q == NULL || r->bad ? NULL : queue_message(q, &id);
 }
 
-/* Makes m, a subscription's copy of a topic message, share the contents of the copy `first`,
- * and all its fields except for the form and the delay. */
+/* Makes m share the blob of `first`. Both are copies of one topic message. m also gets the fields
+ * of `first`, except for the delivery form and the delay. */
 static enum status
 share_blob(struct state *s,
            const struct message *first,

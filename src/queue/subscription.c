@@ -431,8 +431,8 @@ subscriptions_release(struct state *s, struct queue *q)
         if (!sub->fields.options.outlives_queue) {
             subscription_delete(s, sub);
         } else if (position.is_behind && !position.is_paused) {
-            /* The backlog in the archive belongs to the deleted queue. A later queue with the
-             * same name must not receive it. */
+            /* Skip the archived messages that the subscription has not yet read. They were meant
+             * for the deleted queue, and a later queue with the same name must not receive them. */
             position.is_behind = false;
             subscription_seek(s, sub, &position);
         }

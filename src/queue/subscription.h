@@ -77,8 +77,8 @@ struct subscription *subscription_next_of(const struct subscription *sub);
 /* Returns the subscription of q if q has exactly one, and otherwise NULL. */
 struct subscription *queue_only_subscription(const struct state *s,
                                              const struct queue *q);
-/* Returns the subscription through which a task of q replays messages, or NULL if the task is
- * not a replay or the subscription was deleted. */
+/* Returns the subscription through which `task` replays archived messages to q. Returns NULL if the
+ * task is not a replay or the subscription was deleted. */
 struct subscription *subscription_of_task(const struct state *s,
                                           const struct queue *q,
                                           const struct queue_task *task);
@@ -88,8 +88,9 @@ bool queue_is_suspended(const struct state *s, const struct queue *q);
 /* Returns the dedicated queue whose dead-letter queue is q, or NULL if there is none. */
 struct queue *queue_of_dlq(const struct state *s, const struct queue *q);
 
-/* Returns true if t->subscriptions[index] receives a message that is published now. `matches` has
- * MATCHES_BYTES, with a bit set for the slot of each subscription whose filter matches. */
+/* Returns true if t->subscriptions[index] receives a message that is published now. `matches` is a
+ * bitmap of MATCHES_BYTES bytes, indexed by subscription_fields.slot. A set bit means that the
+ * subscription's filter matches. */
 static inline bool
 subscription_is_selected(const struct topic *t, uint32_t index, const uint8_t *matches)
 {
@@ -162,8 +163,9 @@ void subscriptions_fini(struct state *s);
 /* Connects the subscriptions that name q to it if is_present is true, and otherwise disconnects
  * them. Call it when q enters or leaves the state. */
 void subscriptions_connect(struct state *s, struct queue *q, bool is_present);
-/* Prepares the deletion of a topic or queue. Deletes the subscriptions that end with it. The
- * other subscriptions of a queue drop their backlog unless they are paused. */
+/* Updates the subscriptions of the topic or queue q before q is deleted. Deletes all subscriptions
+ * of a topic, and those of a queue that do not have outlives_queue. A remaining subscription skips
+ * its unread archived messages unless it is paused. */
 void subscriptions_release(struct state *s, struct queue *q);
 /* Copies a newly published message to the queues of the topic's live subscriptions that have no
  * filter or are listed in topic->matches. Calls waits_cb, which may be NULL, for each copy. */

@@ -29,8 +29,9 @@ subscription_destination(const struct state *s, const struct subscription *sub)
                : q;
 }
 
-/* A fallback queue can receive several copies of one message, so those copies get derived ids in
- * every form. */
+/* While a subscription's queue is missing, its messages go to a fallback queue, which other
+ * subscriptions may use too. Such a copy therefore needs an id of its own, even with
+ * FORM_NATIVE. */
 struct uuid
 subscription_copy_id(const struct subscription *sub, const struct uuid *publish_id)
 {

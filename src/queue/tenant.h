@@ -49,14 +49,14 @@ struct tenant {
     uint64_t usage[QUOTA_COUNT];
     struct tenant_rate message_rate;
     struct tenant_rate byte_rate;
-    /* The leader's limits on filter work (broker/filter_pace.h), for the tenant's publishes,
-     * for the archived messages that the tenant's queues read, and for the searches of the
-     * selective consumers of those queues (broker/selective.h). */
+    /* Leader only. Token buckets (broker/filter_pace.h) that limit the time spent on evaluating
+     * filters for this tenant. There is one each for publishes, for reading archived messages, and
+     * for consumers that search a queue for matching messages (broker/selective.h). */
     uint64_t publish_filter_pace_ns;
     uint64_t archive_filter_pace_ns;
     uint64_t search_pace_ns;
-    /* The limit on the work of the tenant's browsers (broker/browser.h), and the unsent bytes of
-     * their deliveries. */
+    /* A token bucket that limits the work of the tenant's AMQP queue browsers (broker/browser.h),
+     * and the size of the deliveries to those browsers that have not yet been sent. */
     uint64_t browse_pace_ns;
     uint64_t browsed_bytes;
     /* The requests that this node has rejected because of each quota (broker/quota.h). */

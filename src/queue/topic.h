@@ -46,8 +46,9 @@ struct archive_segment {
 struct topic {
     /* The subscriptions, ordered by the name of their queue. The topic owns them. */
     struct subscription **subscriptions;
-    /* For each element of `subscriptions`, its slot if it has a filter, and otherwise
-     * TOPIC_UNFILTERED. A publish can thus skip a subscription without a cache miss. */
+    /* For each element of `subscriptions`, its bit number in `matches` if it has a filter, and
+     * otherwise TOPIC_UNFILTERED. With this array, a publish can skip a subscription that does not
+     * match without loading it from memory. */
     uint16_t *filter_slots;
     uint32_t subscription_count;
     uint32_t subscription_capacity;

@@ -249,7 +249,7 @@ waiting_from(const struct queue *q, uint8_t priority, struct waiting_place place
     const struct message key = {
         .fields.priority = priority, .ready_ms = place.ready_ms, .order = place.order};
     const struct tree_node *last = tree_last(&q->waiting);
-    /* Most searches have already reached the end of the queue. */
+    /* Avoid the tree lookup in the common case that `place` is after the last waiting message. */
     if (last == NULL || compare_with_key(&key, last) > 0)
         return NULL;
     struct message *m =

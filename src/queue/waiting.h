@@ -91,15 +91,17 @@ struct waiting_range {
 
 #define WAITING_RANGE_EMPTY ((struct waiting_range){{0, 0}, {0, 0}})
 
-/* Collects the positions at which messages of a queue have started to wait, or have become the
- * next message of their message key. The arrays are indexed by priority. */
+/* Tells consumers that search a queue (broker/selective.h) which positions they must examine again.
+ * The queue reports a position when a message there starts to wait, or becomes the next message of
+ * its message key. The broker reads the reports, and then resets has_any, `priorities` and
+ * `ranges`. The arrays are indexed by priority. */
 struct waiting_changes {
-    bool has_any; /* True if any message was reported. The reader resets this. */
-    /* One bit for each priority whose range may not be empty. The reader resets it. */
+    bool has_any; /* True if any message was reported. */
+    /* Bit p is set if ranges[p] may contain a position. */
     uint32_t priorities;
-    /* A range that contains all reported positions before `ends`. The reader resets it. */
+    /* A range that contains all reported positions that precede `ends`. */
     struct waiting_range ranges[MESSAGE_PRIORITIES + 1];
-    /* The reader sets this to the position that none of its searches has passed. */
+    /* The furthest position that any consumer's search has reached. The broker sets it. */
     struct waiting_place ends[MESSAGE_PRIORITIES + 1];
 };
 
@@ -134,8 +136,9 @@ void waiting_report_all(struct waiting_changes *changes);
 struct message *
 waiting_from(const struct queue *q, uint8_t priority, struct waiting_place place);
 
-/* Returns true if the queue's key-mode allows the waiting message m to be delivered out of turn at
- * now_ms. If the queue has a key-mode, only the next message of each key can be. */
+/* Returns true if the queue's key-mode allows the waiting message m to be delivered at now_ms, even
+ * if m is not first in the queue. Unless key-mode is none, only the next message of each message
+ * key qualifies. */
 bool waiting_key_allows(const struct message *m, uint64_t now_ms);
 
 #endif

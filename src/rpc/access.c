@@ -222,7 +222,8 @@ access_check(const struct access_key *key,
            ret_verdict->may_browse;
 }
 
-/* Only its owner may use a queue with a reserved name, so the rules for consumers apply to it. */
+/* A queue with a reserved name (base/reserved_name.h) is private to its owner. Browsing it
+ * therefore requires the same permission as consuming from it. */
 uint8_t
 access_to_browse(struct slice queue)
 {

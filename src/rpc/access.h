@@ -127,9 +127,11 @@ access_credential(const struct access_key *key, unsigned which)
 {
     return (struct credential){key->number, key->generation - which};
 }
-/* Returns the union of the permissions of all rules that match the stored name of a queue or topic. The names "*" and "" stand for the whole cluster, and only the pattern * matches them. */
+/* Returns the union of the permissions of all rules that match the stored name of a queue or topic.
+ * The names "*" and "" stand for the whole cluster, and only the pattern * matches them. */
 uint8_t access_permissions(const struct access_key *key, struct slice queue);
-/* Replaces the key's rules with one rule that grants the permissions in `granted` on exactly one queue or topic. `name` is its stored name. */
+/* Replaces the key's rules with one rule that grants the permissions in `granted` on exactly one
+ * queue or topic. `name` is its stored name. */
 void access_grant_only(struct access_key *key, struct slice name, uint8_t granted);
 /* Replaces the rules of `to` with those of `from`. */
 void access_copy_rules(struct access_key *to, const struct access_key *from);
@@ -189,16 +191,17 @@ struct access_verdict {
  * case that the name is a subscription's dead-letter queue. Returns false if access is
  * denied in both cases.
  *
- * The patterns of the rules do not decide about publishing to or consuming from a reserved name
- * (base/reserved_name.h). Both are denied for a subscriber's queue. Both are allowed for a
- * temporary queue or topic if the key has either permission anywhere. The leader then checks that a
- * consumer is the owner. */
+ * For a reserved name (base/reserved_name.h), fixed rules govern publishing and consuming. Both are
+ * denied for the queue of a topic subscriber. Both are allowed for a temporary queue or topic if
+ * the key may publish to or consume from at least one name. The leader then checks that a consumer
+ * owns the temporary queue or topic. */
 bool access_check(const struct access_key *key,
                   struct slice queue,
                   uint8_t needed,
                   struct access_verdict *ret_verdict) MUST_USE;
 
-/* Returns the permissions of which an AMQP browser of the named queue needs one. */
+/* Returns a mask of permissions. An AMQP link needs at least one of them to browse the named
+ * queue. */
 uint8_t access_to_browse(struct slice queue);
 
 /* Returns a copy of the key without its secrets, which the caller owns, or NULL if

@@ -227,8 +227,9 @@ struct api_request {
      * key's permissions. */
     struct access_key *viewer;
     /* For the operations on subscriptions, one encoded struct api_subscription
-     * (rpc/api_subscription.h). Owned. SET, GET and DELETE find the subscription by its id. LIST
-     * continues after the subscription with its topic and queue. */
+     * (rpc/api_subscription.h). Owned. SET, GET and DELETE find the subscription by its id. For
+     * LIST, the topic and queue in this struct identify the last subscription of the previous
+     * page. */
     struct bytes subscription;
     /* For MOVE_START and MOVE_CANCEL: */
     uint32_t rate;

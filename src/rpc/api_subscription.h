@@ -28,8 +28,8 @@ struct api_subscription {
     struct slice policy; /* The SNS filter policy, or empty. */
     /* The queue that receives the messages while `queue` does not exist, or empty. */
     struct slice fallback;
-    /* The broker only stores and returns the remaining texts. They are empty if the
-     * subscription was not created through SNS. */
+    /* The broker stores and returns the next three fields without interpreting them. They are empty
+     * if the subscription was not created through SNS. */
     struct slice endpoint; /* The ARN of `queue`, as the client wrote it. */
     struct slice
         redrive_policy;     /* The JSON text in which the client named `fallback`. */

@@ -17,14 +17,14 @@
 #include "rpc/rpc.h"
 
 /* The maximum number of entries. The core thread handles a request without interruption, and each
- * publish to a topic is copied to all of its subscriptions. This limit allows a batch as many
- * copies as a transaction. A protocol splits a longer batch into several requests. */
+ * publish to a topic is copied to all of its subscriptions. With this limit, a batch makes at most
+ * as many copies as a transaction may. A protocol splits a longer batch into several requests. */
 #define CLIENT_BATCH_ENTRIES (LIMIT_TRANSACTION_COPIES / LIMIT_SUBSCRIPTIONS)
 
 struct client_batch_entry {
     /* For an ack, the message to acknowledge. For a publish, the id in a successful result. */
     struct uuid id;
-    /* The error that the protocol has found in this publish, or 0. */
+    /* The error that the protocol's parser found in this publish, or 0. */
     uint16_t parser_code;
     uint16_t code; /* The result: 0 or an error from rpc/error.h. */
 };

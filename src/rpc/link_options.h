@@ -1,5 +1,5 @@
-/* Defines the options in which AMQP links differ. The form of a link's address selects a
- * set of options from the table in protocol/amqp/address.c. The set is a bit mask that
+/* Defines the options that determine the behavior of an AMQP link. The form of a link's address
+ * selects a set of options from the table in protocol/amqp/address.c. The set is a bit mask that
  * travels to the leader in link_fields.options, and to each later leader in
  * reattach_state.link_options. */
 #ifndef HF_RPC_LINK_OPTIONS_H
@@ -28,13 +28,13 @@ enum link_option {
     /* A topic is created on first use, and a consumer may subscribe to it. */
     LINK_JMS_TOPICS = 1 << 8,
 
-    /* The remaining options do not depend on the form of the address. */
+    /* The link's address does not select the options below. */
     /* The link is a browser, which receives copies of messages (broker/browser.h). */
     LINK_IS_BROWSER = 1 << 13,
     /* The link has created its temporary queue or topic (broker/temporary.h). */
     LINK_CREATES_NODE = 1 << 14,
-    /* For a connection's registration (broker/connection.h), no other connection may have the
-     * same client id. */
+    /* No other connection may have this connection's client id. The option is used only in the
+     * login that registers an AMQP connection (broker/connection.h). */
     LINK_SOLE_CONNECTION = 1 << 15,
 };
 

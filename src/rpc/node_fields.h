@@ -1,5 +1,6 @@
-/* Defines the part of an AMQP login that asks the broker for more than a link to a named queue.
- * "Node" is AMQP's term for the queue or topic at the server's end of a link. */
+/* Defines the fields with which an AMQP login request registers a connection, creates a temporary
+ * queue or topic, or subscribes to a topic. "Node" is AMQP's term for the queue or topic at the
+ * server's end of a link. */
 #ifndef HF_RPC_NODE_FIELDS_H
 #define HF_RPC_NODE_FIELDS_H
 
@@ -21,12 +22,13 @@ enum node_request {
     NODE_LOOK_UP,
 };
 
-/* When a temporary queue or topic is deleted before its connection ends. The order is that of the
- * descriptors in section 3.5 of the AMQP standard. */
+/* The condition under which the broker deletes a temporary queue or topic before its connection
+ * ends. The values are in the order of the lifetime policies in section 3.5 of the AMQP
+ * standard. */
 enum node_lifetime {
     LIFETIME_ON_CLOSE, /* When the link that created it ends. */
     LIFETIME_ON_NO_LINKS,
-    /* When the link that created it has ended and it has no messages. */
+    /* When the link that created it has ended and the queue or topic has no messages. */
     LIFETIME_ON_NO_MESSAGES,
     LIFETIME_ON_NO_LINKS_OR_MESSAGES, /* When it has neither links nor messages. */
 };
@@ -34,7 +36,8 @@ enum node_lifetime {
 struct node_fields {
     enum node_request request;
     enum node_lifetime lifetime; /* For NODE_TEMPORARY. */
-    /* A digest of the connection's access key and container id, which is the client id in JMS. */
+    /* A digest of the connection's access key and its AMQP container id. JMS uses the container id
+     * as the client id. */
     struct uuid container;
     /* For NODE_CONNECTION with LINK_SOLE_CONNECTION. If set, an existing connection with the same
      * container is closed. Otherwise the new connection is rejected. */

@@ -45,7 +45,8 @@ struct sent_message {
     uint64_t number; /* The delivery's sequence number for this client, from 1. */
 };
 
-/* The messages that an AMQP link has most recently returned with undeliverable-here. */
+/* A new leader learns the ids of this many messages that an AMQP link has most recently returned
+ * with undeliverable-here, so that it does not deliver them to that link again. */
 #define REATTACH_EXCLUSIONS_MAX 64
 struct recent_exclusions {
     uint32_t count;

@@ -596,8 +596,9 @@ struct delivery {
     /* True if the message has returned to the queue from an earlier delivery, even from one
      * that did not count. Set only for links with the option LINK_STANDARD_OUTCOMES. */
     bool was_acquired;
-    /* True for a copy that is sent to a browser. is_presettled is then also set, although the
-     * message stays in its queue. `position` is the browser's new position (broker/browser.h). */
+    /* True if this delivery is a copy for an AMQP queue browser (broker/browser.h). is_presettled
+     * is then also set, although the message stays in its queue. `position` records how far the
+     * browser has read. */
     bool is_browsed;
     struct uuid position;
     /* An owned reference to the body, message key, attributes and envelope, in that

@@ -44,14 +44,16 @@ struct transaction_send {
 };
 
 struct transaction_settlement {
-    /* The index within the connection (rpc_client()) of the consumer that has the delivery. That
-     * consumer must stay logged in at the broker until the reply arrives. */
+    /* The consumer that received the delivery, as its index among the connection's clients
+     * (rpc_client()). That consumer must stay logged in at the broker until the transaction's reply
+     * arrives. */
     uint32_t client;
     struct settle_fields settle; /* The transaction owns the reference settle.reason. */
 };
 
 struct transaction {
-    /* The access key or KEY_ANONYMOUS with which a sender without a login has authenticated. */
+    /* For a sender without a login, the access key with which it has authenticated, or
+     * KEY_ANONYMOUS. */
     struct credential credential;
     struct actor
         actor; /* For the audit event if a sender without a login creates a queue. */
