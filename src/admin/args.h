@@ -29,19 +29,23 @@ const char *command_kind_name(enum queue_kind kind);
  * "subscription" gives KIND_QUEUE. */
 enum queue_kind command_noun_kind(const struct command *command);
 /* Looks up a queue, topic or subscription by name and kind. KIND_QUEUE matches every
- * kind, and KIND_SUBSCRIPTION also matches any queue that is bound to a topic.
- * The caller must have one of the permissions in command->queue_permissions on
- * the object. If that mask is 0, permission to see the object is enough. On failure,
- * sends an error reply, frees the command and returns NULL.
+ * kind, so it also finds a topic, by its stored name ("topics/NAME") or, if no queue is
+ * called NAME, by its plain name. KIND_SUBSCRIPTION matches any queue that is dedicated
+ * to a subscription or bound to a topic.
  *
- * With KIND_QUEUE, the function also finds a topic by its stored name, or by its plain name if no queue has that name. */
+ * The caller must have one of the permissions in command->queue_permissions on the
+ * object. If that mask is 0, permission to see the object is enough. On failure, sends
+ * an error reply, frees the command and returns NULL. */
 const struct queue *
 command_find(struct command *command, enum queue_kind kind, const char *name) MUST_USE;
 /* Returns the stored name (base/topic_name.h) of the object with this kind and name. The result points to `name` or `buffer`. A topic name that is too long yields a stored name that no topic can have. */
 const char *command_stored_name(enum queue_kind kind,
                                 const char *name,
                                 char buffer[STORED_NAME_BYTES + 1]);
-/* Works like state_queue_or_topic(), but finds a topic by its plain name only if the caller has a permission on that topic. An error message therefore cannot reveal the topic. */
+/* Returns the queue or topic with this name, or NULL. Unlike state_queue_or_topic(), it
+ * finds a topic by its plain name (without "topics/") only if the caller has a
+ * permission on that topic. Error messages therefore do not reveal to other callers
+ * that the topic exists. */
 const struct queue *command_lookup(const struct command *command, const char *name);
 /* Sends the command's reply once all changes proposed so far are committed, so that the
  * reply is never stale. Takes ownership of the command. */

@@ -73,9 +73,10 @@ command_tenant(const struct command *command)
     return tenant_of_key(s, command->caller->number, q);
 }
 
-/* Returns the first subscription of q that follows `after` and whose topic controls q, or NULL.
- * If `after` is NULL, the search starts at the beginning. A subscription that SNS created
- * outlives its queue and gives its topic no control. */
+/* Iterates over the subscriptions that give their topics control over q
+ * (caller_controlling_topic()). Returns the one that follows `after`, the first one if
+ * `after` is NULL, or NULL at the end. Skips subscriptions that SNS created
+ * (outlives_queue), because they give no control. */
 static const struct subscription *
 next_controlling(const struct command *command,
                  const struct queue *q,

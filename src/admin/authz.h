@@ -36,12 +36,14 @@ bool caller_may_see_subscription(const struct command *command,
 bool caller_may_see_task(const struct command *command,
                          const struct queue *q,
                          const struct queue_task *task);
-/* Returns the stored name of a topic that controls q, or NULL if no topic does.
+/* Returns the stored name ("topics/NAME") of a topic that controls q, or NULL if no
+ * topic does. The name is borrowed from the topic.
  *
- * A topic controls a dedicated queue (queue/subscription.h) that an admin command has bound to
- * it. A caller with a permission on every such topic may set the queue's daily limits or delete
- * the queue. The result is therefore a topic on which the caller has none of `permissions`, if
- * there is such a topic. The name is borrowed from the topic. */
+ * A topic controls a dedicated queue (queue/subscription.h) that an admin command has
+ * bound to it. To set that queue's daily limits or to delete the queue, a caller can
+ * use permissions on the controlling topics, but needs them on all of these topics. If
+ * the caller has none of `permissions` on one of them, the function returns that topic,
+ * so that a permission check on the result fails. */
 const char *caller_controlling_topic(const struct command *command,
                                      const struct queue *q,
                                      uint8_t permissions);

@@ -54,8 +54,9 @@ int backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded
 
 /* Frees the state of a loaded backup and closes its file. */
 void backup_unload(struct loaded_backup *l);
-/* Returns true if q belongs in a backup of only the queue `kept`. The topics to which `kept`
- * is bound also belong, and so does NAME.dlq if `kept` is a dedicated queue. */
+/* Returns true if a backup of the single queue `kept` includes q. Such a backup
+ * includes `kept`, the topics to which `kept` is bound and, if `kept` is a dedicated
+ * queue (queue/subscription.h), its dead-letter queue NAME.dlq. */
 bool
 backup_includes(const struct state *s, const struct queue *q, const struct queue *kept);
 /* Deletes all access keys and all queues that a backup of o->queue does not include

@@ -63,9 +63,10 @@ api_authorize(struct broker *b, const struct queue *q, struct api_request *reque
     return 0;
 }
 
-/* Returns the queue or topic that the request names, or NULL. Operations on queues never find a
- * topic. An operation on messages finds a topic by its plain name only if no queue has that name and
- * SNS has not created the topic. */
+/* Returns the queue or topic that the request names, or NULL. An operation that manages
+ * queues never finds a topic. An operation on messages, such as SEND, finds a topic by
+ * its stored name, "topics/NAME". It also accepts the plain NAME, unless a queue has
+ * that name or the topic was created through SNS. */
 static const struct queue *
 api_target(const struct broker *b, const struct api_request *request)
 {

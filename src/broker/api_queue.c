@@ -133,7 +133,9 @@ prepare_metadata(const struct broker *b,
         return code;
     struct slice limit = metadata_attribute(slice_of(ret_map->data, ret_map->size),
                                             METADATA_THROUGHPUT_LIMIT);
-    /* An operator may have changed the setting directly. That must not block other changes. */
+    /* Enforce the rule only for a new queue, or if the request changes the throughput
+     * limit or sets dedup-scope. An operator can break the rule by setting dedup-scope
+     * with an admin command, and unrelated requests must still succeed afterwards. */
     bool is_affected =
         q == NULL || !slice_equal(limit, metadata_attribute(metadata_slice(q->metadata),
                                                             METADATA_THROUGHPUT_LIMIT));

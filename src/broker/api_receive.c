@@ -349,7 +349,9 @@ polls_serve(struct broker *b, struct leader_queue *lq)
 void
 poll_end(struct broker *b, struct poll *poll)
 {
-    /* The first request of the same attempt may have received messages while this one waited. */
+    /* While this poll waited, another request with the same attempt id
+     * (broker/attempts.h) may have received messages. The poll then returns the same
+     * messages. */
     if (is_repeated(b, poll->lq->queue, poll->request))
         poll_serve(b, poll);
     else
@@ -537,7 +539,8 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
     if (wait_secs > LIMIT_WAIT_SECS)
         wait_secs = LIMIT_WAIT_SECS;
     api_catch_up(b, lq);
-    /* A repetition leases no further messages, so it is served even while its node is paused. */
+    /* A repeated request (broker/attempts.h) leases no additional messages, so it is
+     * served even while deliveries to the client's node are paused. */
     if (is_repeated(b, q, request)) {
         serve(b, q, request);
         return;

@@ -70,11 +70,12 @@ is_in_other_queue(const struct state *s,
 /* Returns true if the receipt handle is from an earlier delivery of m, and that
  * delivery happened after m entered its current queue or was last redriven.
  *
- * If m did not come from a topic and was never moved or redriven, that is true of every lower lease number. Otherwise,
- * each delivery increments the lease number, so after N such deliveries the last N
- * numbers are accepted. A lease renewal through the SMQ API, or a lease that never
- * reached its client, also increments the number. That can make this function reject a
- * valid handle, but never accept an invalid one. */
+ * Each delivery increments the lease number of m, and a handle contains that number. If
+ * m did not come from a topic and was never moved or redriven, the function accepts
+ * every number below the current one. Otherwise, if m has had N deliveries since it
+ * arrived or was redriven, only the last N numbers qualify. A lease renewal through the
+ * SMQ API, or a lease that never reached its client, also increments the number. The
+ * function may therefore reject a valid handle, but it never accepts an invalid one. */
 static bool
 is_earlier_handle(const struct message *m, const struct api_receipt_handle *handle)
 {

@@ -173,8 +173,10 @@ change(struct broker *b,
         ((given->sets & (API_SETS_RAW | API_SETS_FALLBACK)) != 0 &&
          !allows(b, request, wanted.queue, ACCESS_TO_SET)))
         return FAILURE_DENIED;
-    /* Frameworks set the same attributes at every start, which needs no record. An empty
-     * policy still replaces a filter of kinds and subjects, which the description omits. */
+    /* Client frameworks set the same attributes at every start, so log nothing if
+     * nothing changes. A filter on kinds and subjects (FILTER_LABELS) is an exception.
+     * It appears as an empty filter policy in `wanted`, but setting an empty policy
+     * must remove it. */
     if (!differs(&wanted, given) && (given->sets & API_SETS_FALLBACK) == 0 &&
         sub->fields.options.language != FILTER_LABELS)
         return 0;
@@ -197,8 +199,10 @@ unsubscribe(struct broker *b,
             const struct subscription *sub,
             struct api_request *request)
 {
-    /* A subscription that an admin command created needs the same permission as `subscription
-     * unbind`. Otherwise a delegate could end the topic's control over a dedicated queue. */
+    /* If an admin command created the subscription, deleting it requires the same
+     * permission as `subscription unbind`. Otherwise a client that may only manage a
+     * dedicated queue could remove that queue from the control of the topic's
+     * administrators. */
     uint8_t on_queue =
         sub->fields.options.outlives_queue ? ACCESS_TO_SET : ACCESS_ADMIN;
     if (!allows_topic(b, request, sub->topic, ACCESS_TO_SET) &&

@@ -26,7 +26,8 @@ struct attempt {
 
 struct attempts {
     struct map by_hash;
-    struct list all; /* In the order in which attempts_prune() checks them. */
+    /* All attempts, in the order in which attempts_prune() checks them. */
+    struct list all;
 };
 
 static bool
@@ -36,7 +37,8 @@ has_hash(const void *hash, const struct map_node *node)
            *(const uint64_t *)hash;
 }
 
-/* `value` is an api_request.attempt or a record_lease.attempt. */
+/* Returns the attempt whose id has the hash in `value`, or NULL. `value` is an
+ * api_request.attempt or a record_lease.attempt. */
 static struct attempt *
 lookup(const struct attempts *attempts, uint64_t value)
 {
@@ -69,8 +71,8 @@ attempt_new(struct attempts *attempts, uint64_t value, unsigned count)
     return attempt;
 }
 
-/* Adds a leased message to the index if an attempt has leased it. If a client has used an id
- * twice, the later attempt replaces the earlier one. */
+/* Adds a leased message to the index if the request that leased it had an attempt id.
+ * If a client has used an id twice, the later attempt replaces the earlier one. */
 static void
 load_message(struct attempts *attempts, const struct message *m)
 {
@@ -105,7 +107,8 @@ attempts_of(struct leader_queue *lq)
     lq->attempts = mem_calloc(1, sizeof *lq->attempts);
     map_init(&lq->attempts->by_hash);
     list_init(&lq->attempts->all);
-    /* bound: the queue's leased messages, once while this node leads */
+    /* bound: the queue's leased messages. The loop runs only when the index is
+     * built. */
     for (const struct message *m = leased_first(lq->queue); m != NULL;
          m = leased_next(m))
         load_message(lq->attempts, m);

@@ -38,8 +38,8 @@ unsigned attempts_find(const struct broker *b,
                        struct leader_queue *lq,
                        const struct api_request *request,
                        struct message *ret_messages[API_ENTRIES]);
-/* Records that the request has moved the end of its attempt's leases to until_ms. attempts_find()
- * must have just found that attempt. */
+/* Records that a repeated request has extended the leases of its attempt to until_ms.
+ * Call it only directly after attempts_find() has found the request's attempt. */
 void attempts_extend(struct leader_queue *lq,
                      const struct api_request *request,
                      uint64_t until_ms);

@@ -47,10 +47,12 @@ set_topic(struct draft *d, const struct subscription *sub)
     d->fields.topic_name = slice_from_text(sub->topic->name);
 }
 
-/* Starts building an event about q, which may be NULL. If q is a dedicated queue's
- * dead-letter queue (NAME.dlq), an audit event is filed under the dedicated queue, so that
- * it is visible to those who may inspect that queue. If the queue has exactly one
- * subscription, the event also names its topic. */
+/* Starts building an event about q, which may be NULL.
+ *
+ * If q is NAME.dlq, the dead-letter queue of the dedicated queue NAME, an audit event
+ * is recorded for NAME instead. Clients that may inspect NAME can then see the event.
+ * If the event's queue has exactly one subscription, the event also names that
+ * subscription's topic. */
 static void
 begin(const struct broker *b,
       struct draft *d,
@@ -75,8 +77,9 @@ begin(const struct broker *b,
     set_topic(d, queue_only_subscription(b->state, q));
 }
 
-/* Returns true for the routine creation or deletion of a queue that ends with its clients'
- * connections. Such events would push all others out of the audit log. */
+/* Returns true if the event reports the routine creation or deletion of a short-lived
+ * queue or topic, which exists only while its clients are connected. Such events are so
+ * frequent that they would displace all others from the audit log. */
 static bool
 is_routine(const struct record_event *event)
 {
@@ -294,8 +297,9 @@ audit_pause(struct broker *b, const struct queue *q, bool is_paused)
     finish(b, &d);
 }
 
-/* Lists the names of the entries of one kind that `map` has, and that `other` lacks. If
- * compares_values is true, also lists the entries that have another value in `other`. */
+/* Writes the JSON array `member` with the names of the tags or attributes (`kind`) that
+ * are in `map` but not in `other`. If compares_values is true, also includes the
+ * entries whose values differ between the two maps. */
 static void
 put_entry_names(struct draft *d,
                 const char *member,

@@ -137,7 +137,8 @@ permits(struct broker *b,
             credential);
     const struct access_key *key = access_key_of(keys_of(b), credential);
     if (needed == ACCESS_CONSUME && name_is_subscriber(slice_from_text(name))) {
-        /* The consumer of a subscriber's queue needs the permission on the topic. */
+        /* To consume from the queue of a JMS topic subscriber (broker/subscriber.h), a
+         * client needs the consume permission on the topic instead of the queue. */
         const struct subscription *sub =
             subscription_first_of(b->state, slice_from_text(name));
         if (sub == NULL)
@@ -205,7 +206,8 @@ authz_allow_api(struct broker *b, const struct queue *q, struct api_request *req
         return false;
     if (request->viewer != NULL)
         access_copy_rules(request->viewer, key);
-    /* A plain name can resolve to a topic, for which other rules apply than for a queue. */
+    /* The name in the request may have resolved to a topic. Check the stored name
+     * ("topics/NAME") then, because an access key has separate rules for topics. */
     struct slice name = q != NULL ? slice_from_text(q->name)
                                   : slice_of(request->queue, request->queue_size);
     return request->verdict.needed == 0 ||

@@ -51,8 +51,9 @@ bool authz_allow_role(struct broker *b,
                       const char *queue,
                       enum login_role role);
 
-/* Works like authz_allow_role() for a client that may be an AMQP link with these options. A browser
- * needs fewer permissions than a consumer. */
+/* Works like authz_allow_role(), but also considers the options of an AMQP link. A link
+ * that only browses the queue needs fewer permissions than one that consumes from
+ * it. */
 bool authz_allow_link(struct broker *b,
                       struct credential credential,
                       const char *queue,

@@ -86,10 +86,11 @@ has_full_dlq(const struct broker *b, const struct queue *q)
             (lq->dlq->counts.paged > 0 && !disk_space_allows(b, lq->dlq, 0)));
 }
 
-/* Returns how many more bytes of messages the subscription's queue may keep in memory, if it may
- * use quarters/4 of what it is allowed. A dedicated queue is limited by its share of the memory
- * budget (broker/subscription_budget.h). Another queue pages its messages out, so it is limited
- * as for a direct publish.
+/* Returns how many more bytes of messages the subscription's queue may keep in memory,
+ * before it reaches `quarters` quarters of its memory limit. A dedicated queue is
+ * limited by its share of the memory budget (broker/subscription_budget.h). Any other
+ * queue can page its messages out to disk, and has the same limit as when a client
+ * publishes to it directly.
  *
  * If more than half of the node's message memory is in use, the limit drops to CROWDED_BYTES,
  * because the backlog can wait in the archive instead. */
@@ -102,9 +103,9 @@ resident_bytes_left(const struct broker *b,
     uint64_t stored_bytes = broker_stored_bytes(b);
     uint64_t max_bytes = q->is_dedicated ? UINT64_MAX : publish_resident_max(b, q);
     if (stored_bytes > b->messages_max / 2) {
-        /* A dedicated queue accepts no messages while its dead-letter queue uses much
-         * memory. That queue may have no limits, so a broken consumer could otherwise
-         * fill the node's memory with dead letters. */
+        /* A dedicated queue accepts no messages while its dead-letter queue keeps more
+         * than CROWDED_BYTES in memory. The dead-letter queue may have no limits, so a
+         * broken consumer could otherwise fill the node's memory with dead letters. */
         const struct queue *dlq =
             q->is_dedicated ? queue_dead_target(b->state, q) : NULL;
         bool has_large_dlq = dlq != NULL && queue_resident_bytes(dlq) > CROWDED_BYTES;
@@ -307,8 +308,10 @@ is_in_queue(const struct queue *q, const struct uuid *id)
     return m != NULL && m->state != MESSAGE_DEAD;
 }
 
-/* Returns true if the backfill must wait before it adds a message with this id. Only a replay
- * repeats messages, so only a replay also waits for paged-out messages that may have the id. */
+/* Returns true if the backfill must wait because a message with this id may still be in
+ * the queue. A replay can add a message that the queue has received before, so it also
+ * considers the messages that are paged out to disk. A catch-up never does that, and
+ * checks only the messages in memory. */
 static bool
 must_wait_for(const struct backfill *f, const struct uuid *id)
 {
@@ -316,8 +319,9 @@ must_wait_for(const struct backfill *f, const struct uuid *id)
            (f->timer->kind == TIMER_TASK && backlog_may_contain(f->lq->queue, id));
 }
 
-/* Returns the time in ms until the tenant of the subscription's queue may evaluate the
- * subscription's filter again, or 0 if it need not wait. */
+/* Returns the time in ms until the backfill may evaluate the subscription's filter
+ * again, or 0 if it need not wait. The rate of evaluations is limited for the tenant
+ * that owns the subscription's queue (broker/filter_pace.h). */
 static uint64_t
 filter_wait_ms(const struct backfill *f, const struct step *step)
 {
@@ -397,12 +401,14 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
     return true;
 }
 
-/* Parses the archived messages in `bytes`, adds those that match to the backfill step,
- * and advances the step's cursor. Returns:
+/* Parses the archived messages in `bytes`, and adds those that match the subscription's
+ * filter to `step`, the set of messages that the backfill copies next. Advances
+ * step->cursor past the parsed messages. Returns:
  * - ST_OK if all bytes were used.
- * - ST_AGAIN if they end inside a message.
+ * - ST_AGAIN if `bytes` ends in the middle of a message.
  * - ST_FULL if the subscription cannot accept the next message, if that message is
- *   after the replay's time range, or if the filter has to wait.
+ *   after the replay's time range, or if the tenant's rate limit for filters is
+ *   reached.
  * - ST_CORRUPT if a message is corrupt. */
 static enum status
 scan(struct backfill *f, struct step *step, struct slice bytes)

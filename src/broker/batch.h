@@ -141,9 +141,10 @@ void batch_pin(struct broker *b);
 /* Ends the atomic group that batch_pin() started. */
 void batch_unpin(struct broker *b);
 
-/* Ties the current request to the open batch as if it had added a record, so that its reply is
- * logged in any case (broker/reply_log.h). No batch closes until batch_untie(), which must follow
- * the reply. The batch is synced if is_sync is true. */
+/* Makes the reply to the current request part of the open batch, even if the request
+ * adds no record. The reply is then stored in the log and survives a failover
+ * (broker/reply_log.h). The batch stays open until batch_untie(), which the caller must
+ * call after replying. The batch is synced if is_sync is true. */
 void batch_tie(struct broker *b, bool is_sync);
 
 /* Allows the open batch to close again after batch_tie(). */

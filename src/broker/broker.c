@@ -208,7 +208,8 @@ expire_and_dispatch(struct broker *b, struct leader_queue *lq, enum timer_kind k
     dispatch(b, lq);
 }
 
-/* Handles one of the timers that can delete their queue, which frees lq. */
+/* Handles a queue's lifetime timer or expiry timer. Either can delete the queue, which
+ * frees lq. */
 static void
 expire_or_delete(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
 {
@@ -218,7 +219,7 @@ expire_or_delete(struct broker *b, struct leader_queue *lq, enum timer_kind kind
         expiry_step(b, lq);
 }
 
-/* Handles one of the timers that report on their queue. */
+/* Handles a queue's timer for statistics, usage or notifications. */
 static void
 report(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
 {

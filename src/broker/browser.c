@@ -17,10 +17,12 @@
 #define CALL_STEPS     100000 /* The limit for one call of browser_step(). */
 #define TICK_STEPS     400000 /* The limit for all browsers in one iteration. */
 #define SCAN_STEPS     64     /* The cost of starting a scan. */
-#define SEGMENT_STEPS  8  /* The additional cost for each of the queue's segments. */
+/* The additional cost of starting a scan, for each backlog segment of the queue. */
+#define SEGMENT_STEPS  8
 #define MESSAGE_STEPS  32 /* The cost of examining a message, without its selector. */
 #define DELIVERY_STEPS 128
-#define COPY_BYTES     16 /* The bytes of a paged-out message that one step copies. */
+/* Copying a paged-out message costs one step of work for this many bytes. */
+#define COPY_BYTES     16
 /* The interval at which a browser looks for new messages, or for memory. */
 #define POLL_MS        100
 /* The limit on the unsent deliveries of all browsers. It is also at most an eighth of the node's
@@ -37,8 +39,8 @@ struct browser {
     bool is_by_id;
     /* The priority that the current round is scanning, or 0 between rounds. */
     uint8_t priority;
-    /* The position after which the scan of that priority continues. It can be beyond `position`,
-     * because a scan can pass a range of positions that has no messages. */
+    /* The position after which the current round continues to scan `priority`. It is
+     * later than `position` if the last scan ended in a range without messages. */
     struct uuid scanned;
     uint64_t round_ms; /* The cluster time at which the current round began. */
     /* True if a drain was requested after the current round began. */
@@ -98,7 +100,8 @@ deliver_copy(struct call *call, const struct message *m)
 {
     struct client *c = call->c;
     struct delivery *d = delivery_of(c, m);
-    d->deliveries++; /* The client sees the count that the next real delivery would have. */
+    /* Report the delivery count that a consumer would see if it received m next. */
+    d->deliveries++;
     d->is_presettled = true;
     d->is_browsed = true;
     d->position = c->browser->position;
@@ -133,11 +136,13 @@ begin_round(const struct broker *b, struct client *c)
 {
     struct browser *browser = c->browser;
     if (browser->is_by_id != keys_keep_order(c->lq->queue)) {
-        /* The key-mode can change only while the queue is empty, so nothing is repeated. */
+        /* A queue's key-mode can change only while the queue is empty, so restarting
+         * from the beginning sends no message twice. */
         browser->is_by_id = !browser->is_by_id;
         browser->position = (struct uuid){{0}};
     }
-    /* A scan by id covers all priorities, so it is also the last scan of its round. */
+    /* A scan in id order covers all priorities at once. Starting at the last priority
+     * makes it the only scan of the round. */
     browser->priority = browser->is_by_id ? MESSAGE_PRIORITIES : 1;
     browser->scanned = browser->position;
     browser->round_ms = b->clock.time_ms;
@@ -213,8 +218,9 @@ browser_step(struct broker *b, struct client *c)
     uint64_t *pace_ns = &c->tenant->browse_pace_ns;
     uint64_t wait_ms = 1;
     set_unsent_bytes(b, c, excess_u64(c->charged, c->sent));
-    /* Waiting for a whole burst costs no throughput, and keeps the timers of many browsers from
-     * firing in every millisecond. */
+    /* If the tenant has used up its rate limit, wait until its token bucket has had
+     * time to refill. That costs no throughput, and it keeps the timers of many
+     * browsers from firing every millisecond. */
     if (filter_pace_wait_ms(*pace_ns, b->clock.mono_ms) > 0)
         wait_ms = FILTER_PACE_BURST_MS;
     else if (b->browse_steps < TICK_STEPS)

@@ -73,7 +73,8 @@ handle_acks(struct broker *b, struct client *c, struct request *r)
 void
 client_batch_handle(struct broker *b, struct client *c, struct request *r)
 {
-    /* Each entry allows one more assignment, and broker_handle() has counted the first. */
+    /* Raise this iteration's limit on assignments of messages to consumers by one for
+     * each entry. broker_handle() has already done so for the first entry. */
     b->assigns_left += r->batch->count - 1;
     if (r->batch->publishes != NULL)
         handle_publishes(b, c, r);

@@ -14,7 +14,8 @@ struct connection {
     struct tree_node in_by_container;
     uint64_t id;
     struct uuid container;
-    /* The origin and client id of the registration, for addressing RPC messages to it. */
+    /* The gateway and the gateway's client number from which the registration came. The
+     * leader addresses RPC messages for the connection to them. */
     struct rpc_msg from;
     struct request *login; /* The login while it waits for its client id, or NULL. */
     uint64_t deadline_ms;  /* The monotonic time at which that wait ends. */
@@ -56,8 +57,9 @@ connections_init(struct connections *set)
     tree_init(&set->by_container, order_by_container);
 }
 
-/* A gateway's id is random, and the gateway never reuses a connection number. The odd factor spreads
- * those numbers over all 64 bits without making two of them equal. */
+/* The result is unique because a gateway's id is random and the gateway never reuses a
+ * connection number. Multiplying by an odd constant spreads the connection numbers over
+ * all 64 bits and keeps them distinct. */
 uint64_t
 connection_id(const struct broker *b, uint16_t origin, uint64_t conn)
 {
@@ -107,7 +109,8 @@ connection_new(struct broker *b,
     uint64_t id = connection_id(b, from->origin, from->conn);
     struct connection *c = find(b, id);
     if (c != NULL)
-        /* A connection registers only once, but the broker does not rely on that. */
+        /* A connection should register only once. If it registers again, the new
+         * registration replaces the old one. */
         connection_free(b, c);
     c = mem_alloc(sizeof *c);
     *c = (struct connection){
@@ -148,7 +151,8 @@ connection_retry(struct broker *b, struct connection *c)
     }
     c->login = NULL;
     if (is_accepted) {
-        /* The gateway keeps this id as reattach_state.session for the next leader. */
+        /* The gateway stores the container digest in reattach_state.session, and sends
+         * it to the next leader after a failover. */
         r->reply.id = c->container;
         reply_ok(b, NULL, r, REPLY_STATUS, batch_required_for_read(b));
     } else {

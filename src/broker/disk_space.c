@@ -128,8 +128,9 @@ disk_space_allows_account(const struct broker *b,
         return true;
     if (q->topic == NULL)
         return !exceeds_share(b, q, all_bytes - a->bytes[ACCOUNT_ARCHIVE]);
-    /* The tenant's bytes in backlogs count for a topic too, because a topic message can
-     * be paged out from a subscription's queue or dead-letter queue. */
+    /* For a topic, also count the disk space of the tenant's queue backlogs. A topic's
+     * message ends up there if a subscription's queue or dead-letter queue pages it
+     * out. */
     return topic_needed_from(q->topic) == TOPIC_NOT_NEEDED &&
            !exceeds_share(b, q, a->bytes[ACCOUNT_BACKLOG] + account_unsharing_bytes(a));
 }

@@ -92,7 +92,8 @@ delivery_of(const struct client *c, const struct message *m)
     d->has_id = true;
     if (c->is_link || c->is_extended || (m->deliveries > 1 && counts_deliveries(m)))
         d->deliveries = m->deliveries;
-    /* A message gets its history when it first returns to the queue. */
+    /* m->history is allocated when m first returns to the queue, so it shows that an
+     * earlier consumer has received m. */
     d->was_acquired = m->history != NULL && (c->link_options & LINK_STANDARD_OUTCOMES);
     if (m->delivery.source_queue == 0)
         return d;
@@ -395,7 +396,8 @@ deliver_first(struct broker *b, struct leader_queue *lq, struct message *m)
         lq->prefers_polls = false;
         polls_serve(b, lq);
     } else if (m->fields.key_size > 0 && selective_needs_group(consumer, m)) {
-        /* The group of m may belong to another link, so this link must search from now on. */
+        /* Another link may own the message group of m. From now on, this link must
+         * search for messages that it may receive (broker/selective.h). */
         selective_begin(consumer);
         consumer_update(b, consumer);
     } else {
@@ -403,8 +405,9 @@ deliver_first(struct broker *b, struct leader_queue *lq, struct message *m)
     }
 }
 
-/* Returns true if the selective consumer `searcher` is served before the consumers and long polls
- * that accept any message. */
+/* Returns true if it is the turn of `searcher`, a consumer that accepts only some
+ * messages (broker/selective.h). Returns false if a consumer or long poll that accepts
+ * any message must be served first. */
 static bool
 goes_first(const struct consumer *searcher)
 {
@@ -414,8 +417,12 @@ goes_first(const struct consumer *searcher)
     return other->stalls > 0 || searcher->round_robin_seq < other->round_robin_seq;
 }
 
-/* Delivers messages while consumers can accept them. Returns false if it has stopped at the limit
- * of this iteration. The loop is bounded by that limit and by the pauses of selective_next(). */
+/* Delivers messages while consumers can accept them. Returns false if it has stopped
+ * because this event loop iteration may assign no more messages, or because the open
+ * batch is full.
+ *
+ * A search that finds nothing assigns no message, but the loop is still bounded,
+ * because selective_next() returns NULL after a fixed amount of searching. */
 static bool
 deliver_all(struct broker *b, struct leader_queue *lq)
 {
@@ -451,7 +458,8 @@ has_nothing_to_deliver(const struct broker *b, const struct leader_queue *lq)
                                     waiting_ready(lq->queue, b->clock.time_ms) == NULL);
 }
 
-/* Completes the drains of the links for which the queue has no message. */
+/* Completes the drain request of each AMQP link for which the queue has no more
+ * messages. */
 static void
 end_drains(struct broker *b, struct leader_queue *lq)
 {

@@ -206,7 +206,8 @@ expiry_remove_undeliverable(struct broker *b,
         exhaust(b, lq, m);
 }
 
-/* A receive request can remove this many undeliverable messages before its reply. */
+/* A receive request can remove up to TICK_EXPIRED_MAX undeliverable messages before its
+ * reply, and all of their records must fit in one log entry. */
 BATCH_ASSERT_BOUNDED(TICK_EXPIRED_MAX, 0);
 
 struct message *
@@ -248,7 +249,8 @@ expire_one_by_one(struct broker *b, struct leader_queue *lq)
 
 /* --- Queues --- */
 
-/* Returns true if an AMQP link has created the topic, and nobody has given it an archive since. */
+/* Returns true if the topic was created automatically for an AMQP link and has no
+ * archive. Only such a topic can be deleted for being unused. */
 static bool
 is_disposable_topic(const struct queue *q)
 {
@@ -263,8 +265,8 @@ expiry_delete_unused(struct broker *b, struct leader_queue *lq)
     const struct queue *q = lq->queue;
     uint64_t batch;
     if (q->is_dedicated || (q->topic != NULL && !is_disposable_topic(q)))
-        /* These are never deleted for being unused, even if they inherited the setting from
-         * holdfast.conf. */
+        /* Dedicated queues and ordinary topics are never deleted for being unused, even
+         * if they have inherited a time limit for unused queues from holdfast.conf. */
         return false;
     if (q->topic != NULL && q->topic->subscription_count > 0)
         lq->used_ms = b->clock.time_ms;

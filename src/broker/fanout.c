@@ -23,9 +23,11 @@
 #include <assert.h>
 #include <string.h>
 
-/* The filter steps that a publish may take without being charged to its tenant's pace. They
- * suffice for ordinary filters. broker_open_bytes() bounds them for one event loop iteration,
- * because it counts both the bytes and the subscriptions of each publish. */
+/* The work on filters, in the steps of filter/view.h, that a publish may cause without
+ * being charged to its tenant's rate limit (broker/filter_pace.h). This allowance is
+ * enough for ordinary filters. Its total in one event loop iteration is bounded,
+ * because broker_open_bytes() counts both the bytes and the subscriptions of each
+ * publish. */
 #define FREE_STEPS_PER_BYTE         2
 #define FREE_STEPS_PER_SUBSCRIPTION 16
 #define PREFETCH_DISTANCE           4 /* In subscriptions. */
@@ -48,9 +50,10 @@ prefetch_after(const struct topic *t, uint32_t index)
     }
 }
 
-/* Evaluates the filters of the topic's live subscriptions on a message, and stores the result in
- * lq->matches. Returns the number of steps, which exceeds FILTER_STEPS_MAX if the result is
- * incomplete. */
+/* Evaluates a message against the filter of each subscription that is not behind the
+ * topic, and stores the results in lq->matches. Returns the work done, in the steps of
+ * filter/view.h. A value above FILTER_STEPS_MAX means that the evaluation stopped early
+ * and lq->matches is incomplete. */
 static uint64_t
 match_filters(const struct broker *b,
               struct leader_queue *lq,
@@ -116,9 +119,11 @@ check_filters(const struct broker *b,
     return is_exhausted ? FAILURE_FILTER_WORK : 0;
 }
 
-/* Checks that the tenant may store all copies of a message that can be paged out, because each of
- * them then needs the full size on disk. The caller has already checked the first copy.
- * lq->matches must be set. Returns 0 or an error code. */
+/* Checks that the tenant has disk space for the copies of a message in the subscribed
+ * queues. The copies share their memory, but each needs its full size on disk if its
+ * queue pages it out. Dedicated queues never page out, and do not count. The caller has
+ * already checked one copy, and must have set lq->matches. Returns 0 or an error
+ * code. */
 static unsigned
 check_copies(const struct broker *b,
              const struct leader_queue *lq,
@@ -191,7 +196,8 @@ static uint64_t
 leave_full_ones_behind(struct broker *b, const struct leader_queue *lq)
 {
     const struct topic *t = lq->queue->topic;
-    /* Without an archive, fanout_check() has admitted the message for every subscription. */
+    /* If the topic has no archive, no subscription can fall behind. fanout_check() has
+     * then verified that every matching subscription can accept the message. */
     bool has_archive = lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;
     uint64_t order = 1;
     for (uint32_t i = 0; i < t->subscription_count; i++) {

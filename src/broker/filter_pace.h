@@ -10,7 +10,7 @@
 
 #include "base/minmax.h"
 
-/* The bucket gains one step in this time, which is 50 million steps per second. */
+/* The bucket is refilled by one step of work every 20 ns, or 50 million per second. */
 #define FILTER_PACE_STEP_NS  20
 /* The time in which an empty bucket fills, which corresponds to 5 million steps. */
 #define FILTER_PACE_BURST_MS 100

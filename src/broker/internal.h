@@ -56,8 +56,10 @@
 #define TICK_ASSIGNS_MAX 4096
 #define TICK_DUE_MAX     4096 /* Delayed messages that become due, per queue. */
 #define TICK_RELEASES_MAX                                                              \
-    4096                      /* Messages requeued by ending sessions, in all queues. */
-#define TICK_EXPIRED_MAX 2048 /* Messages that expire or are exhausted individually. */
+    4096 /* Messages requeued by ending sessions, in all queues. */
+/* The messages that one iteration may remove one by one because they have expired or
+ * reached max-deliveries. */
+#define TICK_EXPIRED_MAX 2048
 #define TICK_LEASES_MAX  1024 /* Expired leases, in all queues. */
 #define TICK_TRIMS_MAX   256  /* Trimmed archive segments. */
 #define TICK_NOTIFICATIONS_MAX                                                         \
@@ -135,8 +137,9 @@ struct leader_queue {
     struct task_runner *task_runners[TASK_KINDS];
     /* The state of the queue's subscriptions that are catching up (broker/backfill.h). */
     struct list catch_ups;
-    /* For a topic, the subscriptions whose filters match the message with the body
-     * matched_body. The pointer is only compared, and is NULL if there is no such result. */
+    /* For a topic, `matches` caches which subscriptions' filters match one message.
+     * matched_body identifies that message and is never dereferenced. It is NULL if
+     * nothing is cached. */
     const struct blob *matched_body;
     uint8_t matches[MATCHES_BYTES];
     /* For a subscription, a cached pointer to its dead-letter queue NAME.dlq, or NULL.
@@ -214,7 +217,8 @@ struct consumer {
     uint64_t round_robin_seq; /* See leader_queue.round_robin_seq. */
     /* These fields are zero except for AMQP links (broker/link.h). */
     bool is_presettled;
-    /* The options of the last client under this leader, as a mask of enum link_option. */
+    /* The options (enum link_option) of the AMQP link that was last attached to this
+     * session. 0 if no link has attached since this node became the leader. */
     uint16_t link_options;
     enum link_end link_end;
     struct credit_fields credit;
@@ -361,7 +365,8 @@ struct broker {
     /* The unsent bytes of presettled (at-most-once) deliveries to all clients. They
      * count towards messages_max. */
     uint64_t presettled_bytes;
-    /* The memory that the admitted sends of the transaction being checked will use, or 0. */
+    /* While a transaction is being checked, the memory that its sends will use,
+     * counting those that have passed so far. 0 at any other time. */
     uint64_t admitted_bytes;
     struct transaction_totals transactions;
     struct selective_totals selective;

@@ -26,8 +26,10 @@
 #define AUTO_UNUSED_SECS       86400
 #define DURABLE_RETENTION_SECS (14 * 86400)
 #define DURABLE_UNUSED_SECS    (30 * 86400)
-/* Replies are charged to the responder, so a requester that never reads them must not be able to
- * use up the responder's quota. */
+/* The cap on max-messages-memory of a temporary queue. Such a queue usually receives
+ * the replies in a request-reply exchange, and these are charged to the tenant that
+ * sends them. A requester that never reads its replies must not use up that tenant's
+ * quota. */
 #define TEMPORARY_MEMORY_BYTES (64u << 20)
 
 static void
@@ -144,8 +146,10 @@ link_check_target(struct broker *b,
     if (found == NULL && name_is_topic(name))
         return link->may_create && (link->options & LINK_JMS_TOPICS) ? 0
                                                                      : FAILURE_NO_TOPIC;
-    /* Most links must not create a queue with the name of a topic. The address is probably a mistake, and the queue would
-     * take the messages of clients that reach the topic by its plain name. */
+    /* Unless may_share_topic_name is set, a link must not create a queue with the name
+     * of a topic. The address is probably a mistake, and the new queue would receive
+     * the messages of clients that publish to the topic without the prefix
+     * "topics/". */
     if (found == NULL && !link->may_share_topic_name &&
         state_topic_by_name(b->state, name) != NULL)
         return FAILURE_TOPIC_ADDRESS;
@@ -201,8 +205,10 @@ capacity_of(const struct client *c)
                : max;
 }
 
-/* Creates or finds the queue of a link that does not simply name one, and leaves that queue's name
- * in link.name of the login. Returns 0 or an error code. */
+/* Creates or finds the queue for a link that asks for a temporary queue or a topic
+ * subscriber, and stores the queue's name in link.name of the login. For a link that
+ * names its queue, only checks that the link may consume from a reserved name. Returns
+ * 0 or an error code. */
 static unsigned
 prepare_node(struct broker *b, struct request *login)
 {

@@ -77,8 +77,9 @@ is_transient(const struct broker *b, const struct record *record)
 uint64_t
 operate_apply(struct broker *b, const struct record *record)
 {
-    /* A configuration change delays all output until the other nodes have applied it. Clients
-     * create temporary queues too often for that, and AMQP does not need the wait. */
+    /* After a configuration change, the leader delays all output until the other nodes
+     * have applied the change. Changes to short-lived AMQP queues are exempt, because
+     * they are frequent and AMQP does not depend on the delay. */
     bool is_config = !is_transient(b, record);
     uint64_t timestamp_ms = batch_begin(b, true);
     audit_record(b, record);

@@ -78,7 +78,8 @@ struct page_in {
     /* Tells waiting requests to expect no more messages, because no read is in progress
      * or the reads have stalled. Set only while deliver() runs. */
     bool is_finished;
-    bool was_starved; /* True if the latest step planned for a starved consumer. */
+    /* The result of pager_is_starved() when page-ins were last planned. */
+    bool was_starved;
 };
 
 struct step {
@@ -288,10 +289,12 @@ is_look_ahead(const struct step *s)
             waiting_ready(s->q, s->now_ms) != NULL);
 }
 
-/* Requests a page-in from the first due segment that all message keys share, even if
- * many resident messages sort before that segment. Does so only if a consumer cannot
- * receive any resident message, or if share_bytes allows a read in a `fair` queue. This
- * search for other keys, or for a selective consumer's messages, is called look-ahead. */
+/* Requests a page-in even though many resident messages would be delivered before the
+ * messages that it reads. This is called look-ahead, and its purpose is to find
+ * messages with other message keys or for a selective consumer. It reads the first due
+ * segment among those that all message keys share. It does so only if a waiting
+ * consumer cannot receive any resident message, or if the key-mode is `fair` and
+ * share_bytes allows a read. */
 static void
 plan_look_ahead(struct step *s)
 {

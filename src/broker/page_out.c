@@ -331,7 +331,8 @@ continue_selection(struct broker *b)
     }
     if (bytes > 0) {
         compaction_schedule(b, lq);
-        /* A page-out can change the next message of a key, which wakes selective consumers. */
+        /* Paging out can change which message of a message key is delivered next, so
+         * selective consumers may have new messages to examine. */
         if (lq->ready_selective > 0)
             dispatch_soon(b, lq);
         if (pager_has_consumers(b, lq))

@@ -206,8 +206,9 @@ void page_in_on_demand(struct broker *b, struct leader_queue *lq);
  * that a consumer must not be told that the queue is empty. */
 bool page_in_is_expected(const struct broker *b, const struct leader_queue *lq);
 
-/* Works like page_in_is_expected(), but for a selective consumer that has examined all resident
- * messages. The result is true until look-ahead has read everything or has reached its limit. */
+/* Returns true if a page-in may still bring a message for a selective consumer that has
+ * examined all resident messages. That is the case until the pager has read all due
+ * messages from disk, or has reached the memory limit of pager_may_look_ahead(). */
 bool page_in_may_look_further(const struct broker *b, const struct leader_queue *lq);
 
 /* Runs one page-in step when TIMER_PAGE_IN fires. */

@@ -323,8 +323,9 @@ publish_accept(struct broker *b,
 /* Checks the sequence number of a publish. Returns true if the caller must continue
  * with the publish as usual. Otherwise stores the result of the publish in *ret_result.
  *
- * If the publish was not stored but a later one of its producer was, the retry is
- * rejected too. Storing it now would break the order of the producer's messages. */
+ * A client may retry a publish that was never stored. If a later publish of the same
+ * producer has been stored meanwhile, the retry is rejected. Storing the retry would
+ * break the order of the producer's messages. */
 static bool
 admit_sequence(struct broker *b,
                struct client *c,

@@ -209,9 +209,9 @@ broker_await_gateways(struct broker *b, bool is_awaiting)
                        is_awaiting);
 }
 
-/* Requeued messages are dispatched only after all of the gateway's clients are removed,
- * so that none of them receives one. Every delivery to an AMQP link is assumed to have
- * been sent. */
+/* Removes all clients of the gateway before it dispatches their requeued messages, so
+ * that these messages do not go to another client of the same gateway. Assumes that an
+ * AMQP link has received every message that was delivered to it. */
 void
 broker_close_origin(struct broker *b, uint16_t origin)
 {

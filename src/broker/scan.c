@@ -176,7 +176,8 @@ seek_resident(const struct tree *ids, const struct scan_selection *s)
     return node == NULL ? tree_last(ids) : tree_prev(node);
 }
 
-/* Returns the first resident waiting message whose position is at least s->low. */
+/* Returns the tree node of the first waiting message in memory whose scan_position() is
+ * at least s->low, or NULL. */
 static struct tree_node *
 seek_waiting(const struct queue *q, const struct scan_selection *s)
 {
@@ -196,9 +197,10 @@ resident_at(const struct tree_node *node, const struct scan_selection *s)
                              : CONTAINER_OF(node, struct message, in_ids);
 }
 
-/* Returns the source whose next message comes first in the direction of the scan, and stores that
- * message's id in *ret_id. Returns SOURCES if no source has another message in the selected
- * range. */
+/* Merges the messages of the queue, of the second queue (`also`) and of the scan
+ * window. Returns the source whose next message comes first in the direction of the
+ * scan, and stores that message's id in *ret_id. Returns SOURCES if no source has
+ * another message in the selected range. */
 static enum source
 nearest_source(struct tree_node *const next[SOURCES],
                const struct scan_selection *s,

@@ -142,7 +142,8 @@ may_have_handle(const struct state *state, const struct backlog_segment *g)
            uuid7_ms(&g->min_id) < state->epoch_floor_ms + ahead_ms;
 }
 
-/* Returns the zone of all remaining messages of a segment. */
+/* Returns one zone (a byte range with bounds on its ids) that covers all messages that
+ * remain in the segment. */
 static struct zone
 zone_of(const struct scan_selection *s, const struct backlog_segment *g)
 {

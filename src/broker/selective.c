@@ -15,7 +15,8 @@
 
 /* Amounts of work, in the steps of filter/view.h. */
 #define TURN_STEPS     2048
-/* After this much work, a queue's searches pause for at least one millisecond. */
+/* After this many steps of work (filter/view.h), the searches in a queue pause for at
+ * least one millisecond. */
 #define QUANTUM_STEPS  65536
 #define LOOKUP_STEPS   16 /* The cost of finding a position among the waiting messages. */
 #define MESSAGE_STEPS  8 /* The cost of visiting a message. */
@@ -100,7 +101,8 @@ void
 selective_update(struct broker *b, struct consumer *consumer, bool is_ready)
 {
     struct selective *s = consumer->selective;
-    /* If all messages of a consumer have timed out, its groups must not wait for it. */
+    /* The consumer has stopped responding, and all of its messages have timed out.
+     * Release its message groups, so that other consumers can receive them. */
     if (consumer->stalls > 0 && consumer->session->unacked_count == 0)
         rules_release_groups(b, s);
     if (is_ready == list_is_linked(&s->in_ready))
@@ -124,7 +126,8 @@ selective_wake(struct leader_queue *lq)
         lq->searches->changes.has_any = true;
 }
 
-/* Makes a cursor return to the messages in `range` that it has already passed. */
+/* Makes the consumer examine the messages in `range` again. Ignores the part of the
+ * range that the cursor has not reached yet. */
 static void
 revisit(struct search_cursor *cursor, struct waiting_range range)
 {
@@ -158,9 +161,10 @@ apply_changes(struct searches *all)
 
 /* --- Turns --- */
 
-/* Charges the queue's work to its tenant, and pauses its searches. When the pause ends, the queue
- * gets another quantum even if the tenant's other queues have emptied the bucket again. The queues
- * of one tenant therefore take turns. */
+/* Charges the work of the queue's searches to its tenant's token bucket
+ * (broker/filter_pace.h), and pauses the searches. After the pause, the queue may do
+ * another QUANTUM_STEPS of work even if the tenant's other queues have emptied the
+ * bucket again. The queues of one tenant therefore take turns. */
 static void
 pause_searches(struct broker *b, struct leader_queue *lq)
 {
@@ -229,7 +233,8 @@ pass(struct searches *all, struct search_cursor *cursor, const struct message *m
     return waiting_from(m->queue, priority, cursor->end);
 }
 
-/* Returns the first segment whose messages hold back resident ones, or NULL. */
+/* Returns the first backlog segment with paged-out messages that are due, or NULL. A
+ * search must not deliver a resident message that sorts after those messages. */
 static const struct backlog_segment *
 first_segment(const struct queue *q, uint64_t now_ms)
 {
@@ -237,7 +242,8 @@ first_segment(const struct queue *q, uint64_t now_ms)
                                 : backlog_first_due(q, slice_of(NULL, 0), now_ms);
 }
 
-/* Returns true if a search must not go beyond m within the priority of m. */
+/* Returns true if the search of one priority must stop at m, because m is NULL, is
+ * still delayed, or must wait for the paged-out messages in `segment`. */
 static bool
 ends_search(const struct message *m,
             const struct backlog_segment *segment,
@@ -258,8 +264,9 @@ next_priority(const struct message *m)
                : waiting_first_of(q, (uint8_t)(m->fields.priority + 1));
 }
 
-/* Examines messages until it finds one for the result of selective_search(), or until *steps
- * reaches TURN_STEPS. Sets *ret_is_finished if no message is left to examine. */
+/* Examines waiting messages, and returns the first that the consumer accepts or that
+ * must be removed as undeliverable. Returns NULL if *steps reaches TURN_STEPS first, or
+ * if no message is left to examine. Sets *ret_is_finished in the latter case. */
 static struct message *
 examine(struct broker *b, struct selective *s, uint64_t *steps, bool *ret_is_finished)
 {
@@ -342,7 +349,8 @@ check_cursors(const struct broker *b, const struct selective *s)
     const struct queue *q = s->consumer->lq->queue;
     uint64_t now_ms = b->clock.time_ms;
     const struct backlog_segment *segment = first_segment(q, now_ms);
-    uint32_t ended = 0; /* The priorities in which a search would have stopped. */
+    /* One bit for each priority in which ends_search() has returned true. */
+    uint32_t ended = 0;
     for (const struct message *m = waiting_first(q); m != NULL; m = waiting_next(m)) {
         uint32_t priority_bit = 1u << m->fields.priority;
         if (ends_search(m, segment, now_ms))

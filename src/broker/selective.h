@@ -46,8 +46,8 @@ struct selective_totals {
  * Otherwise returns FAILURE_SELECTORS. */
 unsigned selective_admit(const struct broker *b, const struct blob *selector);
 
-/* Compiles a selector and charges it to the limit of selective_admit(). Returns NULL if the text is
- * invalid. */
+/* Compiles a JMS selector, and counts its memory towards the node's limit for
+ * selectors, which selective_admit() enforces. Returns NULL if the text is invalid. */
 struct predicate *selective_compile(struct broker *b, const struct blob *text);
 
 /* Frees a result of selective_compile() and reverses its charge. Accepts NULL. */
@@ -67,9 +67,12 @@ selective_exclude(struct broker *b, struct consumer *consumer, const struct uuid
 /* Returns true if m belongs to a group, and the consumer must respect the owners of groups. */
 bool selective_needs_group(const struct consumer *consumer, const struct message *m);
 
-/* Makes an AMQP link the owner of the groups of its unacked messages, unless they have an owner. A
- * new leader calls this for every link before it delivers anything, and again when the link is
- * reattached. The second call releases the groups if the link does not use groups. */
+/* Restores the ownership of message groups after a failover. An AMQP link becomes the
+ * owner of the group of each of its unacked messages, unless the group has an owner.
+ *
+ * A new leader calls this for every link before it delivers anything, and again when
+ * the link is reattached. If the link then turns out to lack the option
+ * LINK_MESSAGE_GROUPS, the second call releases its groups. */
 void selective_restore_groups(struct broker *b, struct consumer *consumer);
 
 /* Describes a consumer to an operator. */

@@ -20,13 +20,16 @@ struct selective {
     struct list_node in_ready;
     bool is_idle; /* True if in_ready is in searches.idle. */
     bool has_selector;
-    /* True if an exclusion of a message that still existed was dropped. The consumer may then have
-     * skipped a message that it would now accept. */
+    /* True if the limit on exclusions has made the consumer forget one whose message
+     * may still be in the queue. The cursors may then have passed a message that the
+     * consumer would now accept. */
     bool has_forgotten;
     struct predicate *selector; /* NULL if the selector is missing or invalid. */
-    /* The work by which earlier turns were too long. The consumer skips turns to pay for it. */
+    /* The steps of work by which the consumer's earlier turns exceeded TURN_STEPS. The
+     * consumer skips turns until it has made up for them. */
     uint64_t debt_steps;
-    struct list groups;     /* The groups that it owns, least recently used first. */
+    /* The message groups that the consumer owns, least recently used first. */
+    struct list groups;
     struct list exclusions; /* Oldest first. */
     uint32_t group_count;
     uint32_t exclusion_count;
@@ -60,7 +63,8 @@ bool rules_would_accept(const struct selective *s, const struct message *m);
 /* Makes the consumer the owner of the group of m, if m has a group without an owner. */
 void rules_claim(struct broker *b, struct selective *s, const struct message *m);
 
-/* Releases all groups of the consumer, and schedules a dispatch if others have skipped them. */
+/* Releases all message groups that the consumer owns. Schedules a dispatch if another
+ * consumer has skipped a message of one of these groups. */
 void rules_release_groups(struct broker *b, struct selective *s);
 
 /* Frees the consumer's selector, exclusions and groups. */

@@ -11,27 +11,30 @@
 #include "queue/keys.h"
 #include "queue/message_source.h"
 
-/* A selector text up to this size is covered by the memory that every link may use. */
+/* A selector of up to this many bytes does not count towards BUDGET_BYTES. */
 #define SHORT_SELECTOR_BYTES 256
-/* The memory limit for all longer selectors, and the limit for all groups and exclusions. Each is
- * also at most a 16th of the node's memory for messages. */
+/* The node's memory limit for all selectors that exceed SHORT_SELECTOR_BYTES. All
+ * message groups and exclusions together have a separate limit of the same size.
+ * Neither limit exceeds 1/16 of the node's memory for messages. */
 #define BUDGET_BYTES         (32u << 20)
 #define ENTRY_BYTES          96 /* The memory of a group or an exclusion. */
 /* The number of exclusions, and of groups without a message in flight, that a consumer may keep. */
 #define ENTRIES_MAX          16384
-/* That number while the node has used up its budget. */
+/* Replaces ENTRIES_MAX while the groups and exclusions of all consumers have reached
+ * their memory limit. */
 #define ENTRIES_MIN          16
 /* The number of exclusions that are examined to find one whose message is gone. */
 #define CANDIDATES_MAX       8
 #define CACHED_VIEWS         2048
-/* A view is not cached if an evaluation took more steps than this, which limits its size. */
+/* A message's decoded properties are not cached if an evaluation took more steps of
+ * work than this. That bounds the size of a cache entry. */
 #define CACHED_VIEW_STEPS    2048
 #define HASH_STEPS           12 /* The cost of looking up a group or an exclusion. */
 
 /* The decoded properties of a message, which all selectors share. */
 struct cached_view {
-    /* These three fields identify the message. `body` is only compared, because the message may
-     * have been freed. It is NULL if the entry is empty. */
+    /* The next three fields identify the message. `body` is never dereferenced, because
+     * the message may have been freed. `body` is NULL if this cache entry is empty. */
     const struct blob *body;
     struct uuid id;
     uint32_t deliveries;
@@ -51,7 +54,8 @@ struct group {
     struct map_node in_groups;
     struct list_node in_owner;
     struct selective *owner;
-    bool was_skipped;  /* True if another consumer has skipped one of its messages. */
+    /* True if a consumer other than the owner has skipped a message of this group. */
+    bool was_skipped;
     bool is_in_flight; /* Valid only in trim_groups(). */
 };
 
@@ -264,7 +268,9 @@ selective_exclude(struct broker *b, struct consumer *consumer, const struct uuid
     list_push_back(&s->exclusions, &e->in_consumer);
     s->exclusion_count++;
     b->selective.entries++;
-    /* After a failover, other consumers may have skipped the message because of its group. */
+    /* If the exclusion is being restored after a failover, other consumers may have
+     * skipped the message because this consumer owns its group. They may receive it
+     * now, so make them examine it again. */
     const struct message *m = queue_message(consumer->lq->queue, id);
     if (m != NULL && m->state == MESSAGE_WAITING)
         waiting_report(&searches_of(s)->changes, m);
@@ -339,7 +345,8 @@ rules_release_groups(struct broker *b, struct selective *s)
         release_group(b, CONTAINER_OF(node, struct group, in_owner));
 }
 
-/* Marks or unmarks the consumer's groups that have a message in flight to it. */
+/* Sets the flag is_in_flight of each group that the consumer owns and of which it has
+ * an unacked message. */
 static void
 mark_in_flight(const struct selective *s, bool is_in_flight)
 {
@@ -351,9 +358,10 @@ mark_in_flight(const struct selective *s, bool is_in_flight)
     }
 }
 
-/* Releases the consumer's least recently used groups if it has too many. A group with a message in
- * flight is never released, because its next message could then overtake that one. Each pass over
- * the unacked messages releases at least as many groups, so the average cost is constant. */
+/* Releases the consumer's least recently used groups if it has too many. A group with a
+ * message in flight is never released, because another consumer could then process the
+ * group's next message first. The function visits all unacked messages, but only when
+ * it can release at least that many groups, so its amortized cost is constant. */
 static void
 trim_groups(struct broker *b, struct selective *s)
 {
@@ -401,7 +409,8 @@ rules_claim(struct broker *b, struct selective *s, const struct message *m)
 void
 selective_restore_groups(struct broker *b, struct consumer *consumer)
 {
-    /* The options of a link are unknown until it is reattached. */
+    /* A new leader learns the options of a link only when the link is reattached. Until
+     * then, it assumes that the link uses message groups. */
     if (consumer->client != NULL && !(consumer->link_options & LINK_MESSAGE_GROUPS)) {
         selective_end(b, consumer);
         return;

@@ -84,9 +84,10 @@ type_of(const struct message *m, bool is_ack)
     return m->state == MESSAGE_WAITING ? RECORD_DELETE : RECORD_ACK;
 }
 
-/* Returns true if the rejected message m must be dead-lettered although its queue discards
- * rejected messages. A queue that was created through the address queues/NAME has that setting,
- * which a consumer with standard outcomes does not expect. */
+/* Returns true if the rejected message m must be dead-lettered although its queue has
+ * on-reject set to discard. A queue that was created through the AMQP address
+ * queues/NAME has that setting. A consumer with the option LINK_STANDARD_OUTCOMES still
+ * expects a rejected message to be dead-lettered. */
 static bool
 overrides_discard(const struct message *m)
 {

@@ -11,7 +11,9 @@
 
 #include <string.h>
 
-/* A subscription with the no-local filter has this text and its container digest as its notes. */
+/* The no-local filter of JMS excludes the messages that the subscriber's own AMQP
+ * container publishes. A subscription with that filter stores this prefix, followed by
+ * the container's digest, in its notes field. */
 #define NO_LOCAL       "no-local "
 #define NO_LOCAL_BYTES (sizeof NO_LOCAL - 1 + UUID_TEXT_SIZE)
 
@@ -35,8 +37,8 @@ subscriber_rejects_publisher(const struct broker *b, const struct subscription *
            slice_equal(sub->fields.options.notes, no_local_notes(container, notes));
 }
 
-/* The leader decides for each message whether a subscription receives it only if the subscription
- * has a filter. The no-local filter therefore needs a selector, even one that is always true. */
+/* The leader checks no-local only while it evaluates a subscription's filter. A
+ * no-local subscription without a selector therefore gets the selector TRUE. */
 static struct subscription_options
 options_of(const struct node_fields *node, char notes[NO_LOCAL_BYTES])
 {
@@ -70,10 +72,11 @@ subscriber_has_consumers(const struct leader_queue *lq, const struct client *exc
     return false;
 }
 
-/* Closes the links that other connections have to an unshared subscriber, in favor of a new link
- * with the same name (section 2.6.1 of the AMQP standard). Such a connection has usually been
- * abandoned by its client. A link of the new link's own connection remains, because it may be a
- * detached link whose deliveries belong to an open transaction. */
+/* Lets a new link take over an unshared subscriber, by closing the links that other
+ * connections have to the subscriber's queue (section 2.6.1 of the AMQP standard).
+ * Their clients have usually abandoned those connections. An older link on the new
+ * link's own connection stays open, because it may be a detached link whose deliveries
+ * belong to an open transaction. */
 static void
 take_over(struct broker *b, struct leader_queue *lq, const struct rpc_msg *from)
 {
@@ -180,7 +183,8 @@ subscriber_look_up(const struct broker *b, struct login_fields *login)
     if (!name_is_durable(name) || state_queue_by_name(b->state, name) == NULL)
         return FAILURE_NO_SUBSCRIPTION;
     const struct subscription *sub = subscription_first_of(b->state, name);
-    /* The client must be able to unsubscribe after the topic was deleted. */
+    /* If the topic was deleted, reply with the queue's name instead of an error, so
+     * that the client can still unsubscribe. */
     struct slice topic =
         sub == NULL ? name : name_plain(slice_from_text(sub->topic->name));
     login->node.address_size = (uint16_t)topic.size;

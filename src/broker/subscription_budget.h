@@ -13,9 +13,10 @@ struct subscription;
  * limit on all message memory. Returns 0, which means no budget, if resident_bytes is 0. */
 uint64_t subscription_budget_total(uint64_t resident_bytes, uint64_t messages_max);
 
-/* Returns how many more bytes of messages the subscription's dedicated queue may accept before it has used
- * `quarters` quarters of its share. Returns UINT64_MAX if there is no budget or the topic has
- * no archive. The result is never 0 while the queue has no waiting message. */
+/* Returns how many more bytes of messages the subscription's dedicated queue may accept
+ * before it has used the fraction quarters/4 of its share of the budget. Returns
+ * UINT64_MAX if there is no budget or the topic has no archive. A queue without waiting
+ * messages always gets a result above 0. */
 uint64_t subscription_budget_left(const struct broker *b,
                                   const struct subscription *sub,
                                   unsigned quarters);

@@ -626,9 +626,10 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         .reasons = spec->reasons,
         .max = spec->max,
     };
-    /* A client can start a task on NAME.dlq with the password of the dedicated queue NAME.
-     * The two queues count password revocations separately, so use the generation of
-     * the task's own queue. */
+    /* A client can start a task on NAME.dlq with the password of the dedicated queue
+     * NAME. A task ends if the password's generation (a counter of revocations)
+     * changes, and each queue has its own counter. Store the generation of the queue on
+     * which the task runs. */
     if (task.credential.key == KEY_NONE && task.credential.generation != 0)
         task.credential.generation = login_generation(&q->logins[ROLE_ADMIN]);
     copy_filters(spec, &task);

@@ -19,8 +19,9 @@
 #define RANDOM_DIGITS 32
 #define SUFFIX_BYTES  (ID_DIGITS + 2 + RANDOM_DIGITS) /* The name after its prefix. */
 #define CHECK_MS      1000
-/* The share of TICK_EXPIRED_MAX that one deletion uses. A connection can own thousands of queues,
- * which must not all be deleted in one iteration. */
+/* Deleting a queue counts as this many expired messages towards the limit
+ * TICK_EXPIRED_MAX. A connection can own thousands of queues, and deleting them all in
+ * one event loop iteration would take too long. */
 #define DELETION_COST 32
 
 /* --- Names --- */
@@ -34,7 +35,8 @@ append_hex(struct link_fields *link, uint64_t value)
     link->name_size += ID_DIGITS;
 }
 
-/* The second half of a session id has 62 bits from the node's secure random source. */
+/* clock_session_id() serves as the random source here. The second half of its result
+ * has 62 cryptographically secure random bits. */
 void
 temporary_append_random(struct broker *b, struct link_fields *link)
 {
@@ -99,7 +101,8 @@ temporary_create(struct broker *b, struct request *login)
 struct links {
     bool has_any;
     bool has_creator;
-    bool has_owners; /* True if a link belongs to the connection that owns the queue. */
+    /* True if at least one of the links is on the connection that owns the queue. */
+    bool has_owners;
 };
 
 static struct links
@@ -130,7 +133,8 @@ temporary_has_ended(struct broker *b, const struct leader_queue *lq)
     if (b->is_awaiting_gateways)
         return false;
     if (name_is_subscriber(name))
-        /* A subscriber whose topic was deleted may first consume its remaining messages. */
+        /* If a subscriber's topic was deleted, its queue remains until it is empty. The
+         * queue of a non-durable subscriber also ends with its last link. */
         return (q->subscription_count == 0 && q->counts.messages == 0) ||
                (!name_is_durable(name) && !links_of(b, lq, owner).has_any);
     if (!parse_name(name, &owner, &lifetime))
@@ -141,7 +145,8 @@ temporary_has_ended(struct broker *b, const struct leader_queue *lq)
     if (lifetime == LIFETIME_ON_CLOSE ||
         (!links.has_owners && connection_container(b, owner) == NULL))
         return true;
-    /* The subscribers of a topic are linked to their own queues. */
+    /* A subscriber's link is attached to the subscriber's queue and not to the topic,
+     * so each subscription counts as a link to the topic. */
     bool has_links =
         links.has_any || (q->topic != NULL && q->topic->subscription_count > 0);
     return (lifetime == LIFETIME_ON_NO_MESSAGES || !has_links) &&

@@ -40,10 +40,11 @@ void temporary_check_soon(struct broker *b, struct leader_queue *lq);
 /* Deletes the queue if its lifetime has ended, which frees lq, and otherwise schedules the next
  * check. Call it when TIMER_LIFETIME fires. */
 void temporary_check(struct broker *b, struct leader_queue *lq);
-/* Handles the RPC_LOGOUT with which a link closes. Deletes the link's queue if that is a durable
- * subscriber's, or if the link has created it with LIFETIME_ON_CLOSE. Takes ownership of r and
- * replies to it. The reply has the error FAILURE_SUBSCRIBER_ACTIVE if the durable subscriber has
- * other consumers. May free c. */
+/* Handles the RPC_LOGOUT request r, which reports that an AMQP link has closed. Deletes
+ * the link's queue if the queue belongs to a durable subscriber, or if this link
+ * created the queue with LIFETIME_ON_CLOSE. Takes ownership of r and replies to it. The
+ * reply has the error FAILURE_SUBSCRIBER_ACTIVE if the durable subscriber has other
+ * consumers. May free c. */
 void temporary_close_link(struct broker *b, struct client *c, struct request *r);
 
 #endif

@@ -122,7 +122,9 @@ set_options(const struct broker *b,
     return record_decodes(record) ? 0 : FAILURE_INTERNAL;
 }
 
-/* Returns the lowest slot that none of the topic's subscriptions uses. There must be one. */
+/* Returns the lowest unused slot, which is the number that identifies a subscription
+ * within its topic. The topic must have fewer than LIMIT_SUBSCRIPTIONS
+ * subscriptions. */
 static uint16_t
 free_slot(const struct topic *t)
 {
@@ -144,8 +146,8 @@ new_id(struct broker *b, uint16_t slot)
     return subscription_id_from_mask(mask);
 }
 
-/* Builds the SUBSCRIPTION_SET record of a new subscription without an owner. Returns 0 or an error
- * code. */
+/* Builds the SUBSCRIPTION_SET record of a new subscription, but leaves the record's
+ * owner field for the caller to set. Returns 0 or an error code. */
 static unsigned
 plan_subscription(struct broker *b,
                   const struct queue *topic,
@@ -207,8 +209,10 @@ broker_bind(struct broker *b,
         return code;
     if (q == NULL && !options->outlives_queue)
         return FAILURE_NO_QUEUE;
-    /* An automatic quota is a share of the free queues, of which a subscription uses none. The
-     * share of the subscriptions' memory takes its place. */
+    /* A subscription counts towards max-queues only if that quota was set explicitly.
+     * The automatic quota is a share of the cluster's unused queues, and a subscription
+     * uses no queue. The limit on the memory of a tenant's subscriptions applies
+     * instead. */
     if (creator != NULL && quota_get(&creator->quotas, QUOTA_QUEUES) != QUOTA_AUTO)
         code = operate_admit_queues(b, 1);
     if (code != 0)
@@ -281,8 +285,9 @@ broker_set_paused(struct broker *b, const struct subscription *sub, bool is_paus
     batch_unpin(b);
 }
 
-/* Each subscription can have a replay and a dry replay to cancel. Ending one adds a TASK_SET
- * record, and ending a replay also adds an event. None of them has more than 1 KiB of text. */
+/* Each subscription can have a replay and a dry run of a replay to cancel. Each
+ * cancellation adds a TASK_SET record, and that of the real replay also adds an event.
+ * None of these three records has more than 1 KiB of text. */
 _Static_assert(
     LIMIT_SUBSCRIPTIONS * 3 * (2 * BATCH_RECORD_FIXED_BYTES + 1024) <=
         BATCH_GROUP_MAX_BYTES - LIMIT_ENTRY_CLOSE_BYTES,
@@ -327,8 +332,8 @@ spec_of_dlq(const struct queue_spec *of, char name[LIMIT_QUEUE_NAME_BYTES])
     return dlq;
 }
 
-/* The two queues count against the creator's max-queues quota, so the subscription itself does
- * not. */
+/* Creates the dedicated queue and its dead-letter queue. Both count against the
+ * creator's max-queues quota, so the subscription is not counted in addition. */
 unsigned
 broker_create_subscription(struct broker *b, const struct subscription_spec *spec)
 {

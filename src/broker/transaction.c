@@ -159,8 +159,8 @@ check_targets(struct commit *x)
     for (uint32_t i = 0; i < x->t->target_count; i++) {
         struct link_fields link = link_of(x, i);
         struct leader_queue *lq = find_target(x, i);
-        /* A consumer that has logged in with a queue password has no tenant here. That password
-         * does not allow publishing. */
+        /* x->tenant is NULL if the sender is a consumer that logged in with a queue
+         * password. Such a password does not allow publishing. */
         unsigned code = x->tenant == NULL
                             ? FAILURE_DENIED
                             : link_check_target(x->b, &link, ROLE_PUBLISHER,
@@ -390,9 +390,10 @@ apply(const struct commit *x)
     }
 }
 
-/* Updates the consumers and dispatches the queues. This follows the reply, because the records that
- * it causes need not be in the transaction's log entry. The request stays valid meanwhile, because
- * its reply waits for a commit. */
+/* Updates the transaction's consumers and dispatches its queues. The caller replies
+ * first, so that the records that dispatching adds need not fit in the transaction's
+ * log entry. The request is still valid here, because its reply waits in the outbox for
+ * a commit. */
 static void
 dispatch_all(const struct commit *x, bool is_committed)
 {

@@ -140,8 +140,9 @@ struct cluster_sample {
     struct node_sample nodes[LIMIT_PEERS];
 };
 
-/* Updates the fields of f that can be read directly from the queue. Leaves the fields
- * that the monitor derives unchanged. Costs O(log messages + subscriptions). */
+/* Updates the fields of the sample f that can be read directly from the queue. Does not
+ * change the fields that the health monitor computes. Costs O(log messages +
+ * subscriptions). */
 void sample_read_queue(struct queue_sample *f,
                        const struct state *s,
                        const struct broker *b,

@@ -61,8 +61,8 @@ static const struct family OF_SUBSCRIPTIONS[] = {
     {.name = NULL},
 };
 
-/* Writes the header of a family. Returns true if this node also reports the family's values.
- * Only the leader reports gauges. */
+/* Writes the HELP and TYPE lines of a Prometheus metric family. Returns true if this
+ * node must also write the family's values. Only the leader reports gauges. */
 static bool
 begin_family(struct prom *p, const struct metrics *m, const struct family *family)
 {

@@ -152,7 +152,8 @@ is_reported(const struct state *s, const struct broker *b, const struct queue *q
 {
     struct queue_live live;
     if (name_is_transient(slice_from_text(q->name)))
-        /* Each of these short-lived queues would add time series that are never used again. */
+        /* Omit temporary queues and those of non-durable subscribers. Each would add
+         * time series that are never used again. */
         return false;
     if (s->queue_count <= QUEUES_ALL || q->topic != NULL || q->is_paused)
         return true;

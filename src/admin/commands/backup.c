@@ -84,9 +84,9 @@ struct backup {
     uint64_t bytes; /* The snapshot's size at the last check. */
     /* The remaining fields belong to the pool thread during BACKUP_LISTING. */
     uv_work_t work;
-    /* True for a backup of one queue, which sends only the segments of the queues whose
-     * numbers are in `queues`. Topics have no backlog segments, so those are at most the queue and
-     * its dead-letter queue (backup_includes()). */
+    /* True for a backup of a single queue. Such a backup sends only the backlog
+     * segments of the queues whose numbers are in `queues`: the queue itself and, if
+     * backup_includes() selects it, its dead-letter queue. */
     bool is_filtered;
     uint32_t queues[2];
     enum status listed; /* The result of reading the snapshot. */

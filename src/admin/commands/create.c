@@ -49,7 +49,8 @@ describe_creation(const struct creation *c)
     json_put_string(&w, "kind", command_kind_name(c->kind));
     bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind),
                  c->name);
-    /* A host name selects a topic only if no queue has the same name. */
+    /* Clients can address a topic by host name only if no queue has the topic's
+     * name. */
     const struct state *s = replica_state(command->node->replica);
     bool is_hidden = c->kind == KIND_TOPIC &&
                      state_queue_by_name(s, slice_from_text(c->name)) != NULL;
@@ -151,10 +152,11 @@ reply(const struct creation *c, unsigned code)
             command_kind_name(q != NULL ? command_kind_of(command, q) : KIND_QUEUE),
             name, q != NULL ? "" : SUBSCRIPTION_DLQ_SUFFIX);
     } else if (code == FAILURE_NAME && name_is_reserved(slice_from_text(name))) {
-        command_refuse(command, code,
-                       "cannot create '%.200s': names that begin with '" RESERVED_PREFIX
-                       "' are reserved for the temporary queues and subscribers of AMQP",
-                       name);
+        command_refuse(
+            command, code,
+            "cannot create '%.200s': names that begin with '" RESERVED_PREFIX
+            "' are reserved for the temporary queues and subscribers of AMQP",
+            name);
     } else if (code == FAILURE_NAME) {
         command_refuse(command, code,
                        "'%.200s' is not a valid %s name: use 1 to %zu characters from "
@@ -224,9 +226,10 @@ handle_create(struct command *command)
 
 /* --- Declarations --- */
 
-/* Adds the differences between the declared subscription and that of the existing queue q to
- * the reply. If q is not bound to the declared topic, the difference is the topic of its first
- * subscription, or an empty name. */
+/* Compares the subscription that a declare command requests with the subscription of
+ * the existing queue q, and adds the differences to the reply. If q is not bound to the
+ * requested topic, the reply reports the topic of q's first subscription as the actual
+ * topic, or an empty name if q has no subscription. */
 static void
 compare_subscription(struct command *command,
                      struct json_writer *w,

@@ -247,7 +247,8 @@ put_note(struct bytes *out,
                             "logging is configured in its holdfast.conf");
 }
 
-/* The new options of a subscription. `sub` is NULL if a set command changes only settings. */
+/* The subscription that a set command changes, and its new options. `sub` is NULL if
+ * the command changes only the settings of a queue or topic. */
 struct subscription_change {
     const struct subscription *sub;
     struct subscription_options options;
@@ -391,9 +392,10 @@ read_settings(struct command *command, struct record_settings_set *ret_set)
     return q;
 }
 
-/* Reads the new options of a subscription. The filter requires a permission on the topic, whose
- * owner decides which messages leave it. The form requires a permission on the queue, whose
- * consumers have to parse the messages. On failure, sends an error reply, frees the command and
+/* Reads the new options of a subscription. Changing the filter requires a permission on
+ * the topic, because the topic's owner decides who receives which messages. Changing
+ * the delivery form requires a permission on the queue, because the queue's consumers
+ * have to parse the messages. On failure, sends an error reply, frees the command and
  * returns false. */
 static bool
 read_change(struct command *command,

@@ -14,8 +14,9 @@ struct setting_permission {
     const char *name;
 };
 
-/* Returns the permissions needed to change a setting, which must apply to q. The name
- * is borrowed from q or one of its topics. */
+/* Returns the permissions that a caller needs to change the setting `id` of q, and the
+ * name of the queue or topic on which they are needed. The setting must be one that q
+ * has. The name is borrowed from q or from a topic to which q is bound. */
 struct setting_permission command_setting_permission(const struct command *command,
                                                      const struct queue *q,
                                                      enum setting_id id);

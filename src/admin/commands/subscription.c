@@ -345,7 +345,8 @@ put_row(const struct command *command,
     json_object_end(w);
 }
 
-/* Ends the array "bindings" of a show command, in which `count` subscriptions belong. */
+/* Closes the JSON array "bindings" of a show command and adds `count`, the total number
+ * of subscriptions. If the array omits some of them, the text says how many. */
 static void
 end_bindings(struct command *command, struct json_writer *w, uint32_t count)
 {
@@ -496,8 +497,8 @@ handle_subscription_list(struct command *command)
     if (o->topic != NULL &&
         (topic = command_find(command, KIND_TOPIC, o->topic)) == NULL)
         return;
-    /* A subscription can name a queue that does not exist, so the queue is looked up only to
-     * explain an empty result. */
+    /* A subscription can exist without its queue, so a missing queue is an error only
+     * if the caller sees no subscription for that queue name. */
     if (topic == NULL && o->queue != NULL && first_visible(command, o->queue) == NULL &&
         command_find(command, KIND_QUEUE, o->queue) == NULL)
         return;
@@ -564,8 +565,9 @@ find_bindable(struct command *command)
                      "%s is the dead-letter queue of a subscription, and cannot be "
                      "bound to a topic",
                      name);
-    /* The administrators of the topic gain control over a dedicated queue
-     * (caller_controlling_topic()), so only an administrator of that queue may bind it. */
+    /* Binding a dedicated queue gives the topic's administrators control over the queue
+     * (caller_controlling_topic()), so only an administrator of the queue may bind
+     * it. */
     else if (!q->is_dedicated || caller_require(command, ACCESS_ADMIN, name))
         return q;
     return NULL;

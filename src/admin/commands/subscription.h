@@ -25,8 +25,9 @@ bool command_read_subscription_options(struct command *command,
 const struct queue *command_read_topic(struct command *command,
                                        uint64_t *ret_from_ms) MUST_USE;
 
-/* Adds the actual value of an option to the reply of a declaration if the requested value differs
- * from it. `requested` is NULL if the command does not have the option. */
+/* Compares one option of a declare command with the existing object. If `requested`
+ * differs from `actual`, adds the option's name and actual value to the reply.
+ * `requested` is NULL if the command does not specify the option. */
 void command_compare_option(struct command *command,
                             struct json_writer *w,
                             const char *name,

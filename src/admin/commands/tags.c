@@ -17,8 +17,10 @@ static const char *const without_effect[] = {METADATA_POLICY, "KmsMasterKeyId",
                                              "SqsManagedSseEnabled"};
 #define WITHOUT_EFFECT_COUNT (sizeof without_effect / sizeof without_effect[0])
 
-/* Returns false for the attributes that are private to a protocol, which are empty or have a
- * name with a lower-case first letter, and for RedrivePolicy, which the queue's settings already show. */
+/* Returns true if replies show this tag or attribute. Attributes with an empty value or
+ * a lower-case first letter in their name are hidden, because protocols use them
+ * internally. RedrivePolicy is hidden because the queue's settings show the same
+ * information. */
 static bool
 is_shown(const struct metadata_entry *entry)
 {
