@@ -478,8 +478,10 @@ send_verdict(struct holdfast_consumer *c, struct unacked *x)
     unacked_set_move(&c->unacked_set, x, UNACKED_SENT);
 }
 
-/* Ends the atomic ack of x, which is the oldest message in its state. `error` is NULL after a success. A
- * rejected request leaves its messages in flight, so they are retried as after a failed handler. */
+/* Completes the atomic ack (struct atomic_ack) that includes the message x. x must be
+ * the first message in its state's list. `error` is NULL if the request succeeded. A
+ * rejected request leaves its messages in flight, so the library retries them as if
+ * their handler had failed. */
 static void
 end_atomic_ack(struct holdfast_consumer *c,
                struct unacked *x,
@@ -495,15 +497,18 @@ end_atomic_ack(struct holdfast_consumer *c,
                        (int)reason.size, (const char *)reason.data);
     }
     unacked_set_end_atomic_ack(&c->unacked_set, x, error != NULL ? &details : NULL);
-    /* FAILURE_DELIVERY_ENDED follows a revocation, or the repetition of a request that has succeeded. */
+    /* FAILURE_DELIVERY_ENDED is not worth logging. It means that the server has revoked
+     * a message, or that the library has resent a request that had already
+     * succeeded. */
     if (error != NULL && error->code != FAILURE_DELIVERY_ENDED)
         connection_log(&c->connection, HOLDFAST_ERROR, "message %s will be retried: %s",
                        id, details.reason);
 }
 
-/* Sends the atomic ack of x, which is the oldest SETTLED message. Repeating the request after a resume
- * is safe: if it has already taken effect, its messages are no longer in flight, and the server
- * publishes nothing. */
+/* Sends the atomic ack (struct atomic_ack) that includes x, the oldest message in the
+ * state UNACKED_SETTLED. It is safe to resend the request after the session is resumed.
+ * If the request has already taken effect, its messages are no longer in flight, so the
+ * server publishes nothing. */
 static void
 send_atomic_ack(struct holdfast_consumer *c, struct unacked *x)
 {

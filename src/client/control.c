@@ -207,8 +207,9 @@ make_declaration(const char *noun,
     return code;
 }
 
-/* Declares a queue, a topic or a subscription with the admin command "NOUN VERB". For a
- * queue or a topic, only the field `settings` of s is set. */
+/* Declares a queue, a topic or a subscription by sending the admin command that `noun`
+ * and `verb` form, such as "queue declare". For a queue or a topic, the caller sets
+ * only s->settings. */
 static int
 declare(struct holdfast *client,
         const char *noun,

@@ -43,9 +43,12 @@ settle(struct client_delivery *d, enum holdfast_verdict verdict)
                     &d->details);
 }
 
-/* Prepares the ack of those deliveries that have no verdict yet. If any of them has outputs, they
- * all get one atomic ack, and the caller must settle them without releasing the lock. The request also
- * lists the cancelled deliveries, because the outputs may depend on them. The server then rejects it. */
+/* Combines the acks of the deliveries that are not settled yet into one atomic ack, if
+ * any of them has outputs (messages from holdfast_publish_on_ack()). The caller must
+ * then settle these deliveries before it releases the client's lock.
+ *
+ * The request also lists the deliveries that were cancelled, because the outputs may
+ * depend on them. The server rejects a request that lists a cancelled delivery. */
 static void
 join_acks(struct client_delivery *const *deliveries, size_t count)
 {
@@ -126,7 +129,9 @@ holdfast_settle(struct holdfast_message *message, enum holdfast_verdict verdict)
 
 /* --- Outputs --- */
 
-/* Encodes an output and stores it in d. `to` is valid. error must not be NULL. Call it without the lock. */
+/* Encodes a message for holdfast_publish_on_ack() and adds it to d->outputs. The caller
+ * must have validated the destination `to`, and must not hold the client's lock.
+ * `error` must not be NULL. */
 static int
 add_output(struct client_delivery *d,
            const char *to,

@@ -358,14 +358,19 @@ enum holdfast_verdict holdfast_retry_after(struct holdfast_message *message,
 /* Stores a reason like holdfast_retry(), and returns HOLDFAST_REJECT. */
 enum holdfast_verdict holdfast_reject(struct holdfast_message *message,
                                       const char *reason);
-/* Adds `output` to the messages that are published atomically with the ack of `message`, so that a
- * pipeline step takes effect exactly once. `to` is the name of a queue, or "topics/NAME". The call
- * sends nothing. Any other verdict, and a cancellation, discard the outputs. If the server rejects
- * an output, none is published, and the library logs the error and retries `message`.
+/* Adds `output` to the messages that are published atomically with the ack of
+ * `message`, so that a pipeline step takes effect exactly once. `to` is the name of a
+ * queue, or "topics/NAME". Nothing is sent until `message` is acknowledged. If
+ * `message` gets a verdict other than HOLDFAST_ACK or is cancelled, its outputs are
+ * discarded. If the server rejects one output, it publishes none of them, and the
+ * library logs the error and retries `message`.
  *
- * When a batch handler returns HOLDFAST_ACK, the messages that it has not settled and their outputs
- * form one atomic request. Returns HOLDFAST_TOO_LARGE, or HOLDFAST_INVALID if the output is invalid,
- * the message is already settled or the client uses copy mode. */
+ * When a batch handler returns HOLDFAST_ACK, the library sends one atomic request for
+ * all messages that the handler has not settled, together with their outputs.
+ *
+ * Returns 0 on success, or HOLDFAST_TOO_LARGE if the output is too large. Returns
+ * HOLDFAST_INVALID if the output is invalid, `message` is already settled or the client
+ * uses copy mode. */
 int holdfast_publish_on_ack(struct holdfast_message *message,
                             const char *to,
                             const struct holdfast_publication *output,

@@ -41,8 +41,10 @@ struct nack_details {
     uint32_t delay_secs;
 };
 
-/* A request that acknowledges messages and publishes their outputs atomically. It replaces the acks
- * of those messages, which are adjacent in the lists SETTLED and SENT and change their state together. */
+/* An "ack and publish" request, which atomically acknowledges messages and publishes
+ * the outputs that their handler has attached. The library sends it instead of an ack
+ * for each message. The messages of one request move together from the list
+ * UNACKED_SETTLED to UNACKED_SENT, and are adjacent in both. */
 struct atomic_ack {
     size_t references; /* The number of messages that point to this struct. */
     struct bytes request;
@@ -63,8 +65,9 @@ struct unacked {
     struct client_delivery *delivery; /* Set only in state HANDLING. */
     enum unacked_verdict verdict;
     struct nack_details details;
-    struct atomic_ack
-        *atomic_ack; /* NULL unless that request carries the message's ack. */
+    /* The request that acknowledges this message and publishes its outputs, or
+     * NULL. */
+    struct atomic_ack *atomic_ack;
     /* Another delivery of this message that arrived in state SENT, or NULL. */
     struct unacked *again;
 };
@@ -104,9 +107,10 @@ void unacked_set_forget_all(struct unacked_set *h, enum unacked_state state);
 /* Handles the server's reply to the oldest verdict that was
  * sent. `code` is the reply's error code, or 0. A message in state SENT must exist. */
 void unacked_set_handle_reply(struct unacked_set *h, int code);
-/* Applies the outcome of the atomic ack of x to all of its messages. x must be the oldest message in
- * its state. After a success, `failure` is NULL and the messages are freed. Otherwise they become
- * SETTLED with a retry that has these details. */
+/* Applies the server's reply to all messages of the atomic ack that includes x. x must
+ * be the first message in its state's list. If `failure` is NULL, the request has
+ * succeeded and the messages are freed. Otherwise they move to UNACKED_SETTLED, to be
+ * sent as nacks that request a retry with the details in `failure`. */
 void unacked_set_end_atomic_ack(struct unacked_set *h,
                                 struct unacked *x,
                                 const struct nack_details *failure);

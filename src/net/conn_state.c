@@ -365,7 +365,8 @@ conn_report_closed(struct conn *c)
         worker_send(c->worker, &CONTAINER_OF(node, struct login, in_conn)->account.rpc);
     if (!c->stream.has_sent_transaction)
         return;
-    /* The gateway must take over the accounting for any transactions that are still pending. */
+    /* Tell the gateway that the connection has ended, so that the gateway takes over
+     * the memory accounting for the connection's pending transactions. */
     struct signal *closed = mem_calloc(1, sizeof *closed);
     closed->rpc = (struct rpc_msg){.conn = c->stream.number, .kind = RPC_CLOSED};
     worker_send(c->worker, &closed->rpc);

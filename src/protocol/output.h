@@ -31,7 +31,8 @@ struct login {
     bool reports_all;
 };
 
-/* The end of a frame with deliveries that has not been completely written. */
+/* Marks the end of a frame that contains deliveries. The mark exists until the frame
+ * has been completely written to the socket. */
 struct output_mark {
     uint64_t end;        /* The position after the frame's last byte. */
     struct login *login; /* NULL if the login has ended. */
@@ -112,12 +113,14 @@ struct bytes *output_begin_delivery(struct output *o) MUST_USE;
  * increase by one delivery and by charge_bytes, which is the size that the broker
  * counted for it. */
 void output_end_delivery(struct output *o, struct login *login, uint32_t charge_bytes);
-/* Returns true if the output ends with a delivery whose frame the protocol may still change. That
- * ends with the first attempt to write, because TLS may then have encrypted the frame. */
+/* Returns true if the output ends with a delivery frame to which the protocol may still
+ * add deliveries. That is possible only until src/net first tries to write the frame,
+ * because TLS may have encrypted it by then. */
 bool output_may_extend_delivery(const struct output *o);
-/* Works like output_end_delivery() for a delivery to the same login that the protocol has added to
- * the last frame. output_may_extend_delivery() must have returned true before. All deliveries
- * of the frame count as sent when its last byte is sent. */
+/* Records that the protocol has added another delivery to the last frame. Call it
+ * instead of output_end_delivery(), and only if output_may_extend_delivery() has
+ * returned true. The delivery must be for the same login as the others in the frame.
+ * All of them count as sent when the frame's last byte is sent. */
 void output_extend_delivery(struct output *o, uint32_t charge_bytes);
 /* Makes the next appended byte start a new TLS record. This is for clients that must
  * process the preceding output separately. */

@@ -105,7 +105,9 @@ struct stream {
     /* If true, a short input can decompress to a request of several megabytes. The input
      * is then not parsed while the thread's request budget is exhausted. */
     bool input_expands;
-    /* True if the protocol sends raw bodies (body_is_raw()) unchanged, and converts the others. */
+    /* True if the protocol can send a body that is stored without JSON escapes or
+     * base64 (body_is_raw()) as it is. Such a protocol must convert all other
+     * bodies. */
     bool wants_raw_bodies;
     /* True if the connection has sent a transaction without a login. src/net then tells the core
      * thread when the connection ends, as it does for each login. */

@@ -36,7 +36,8 @@ amqp_address_parse(struct slice text,
         form++;
     size_t skipped = strlen(form->prefix);
     bool is_plain = form->kind == NODE_CHOSEN_BY_CLIENT;
-    /* The name of a temporary queue or topic shows which of the two it is. */
+    /* For a reserved name, the prefix shows whether it is a topic, so ignore what the
+     * client has declared. */
     if (name_is_reserved(text))
         wants_topic = slice_begins_with(text, TEMPORARY_TOPIC_PREFIX);
     bool is_topic = is_plain ? wants_topic : form->kind == NODE_TOPIC;

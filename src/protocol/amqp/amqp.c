@@ -187,8 +187,8 @@ on_frame(struct amqp *a, const uint8_t *frame)
         a->is_detach_waiting) {
         if (amqp_must_await_replies(a))
             return false;
-        /* The frame no longer has to wait, so resume the transfers that
-         * were paused for it. */
+        /* The broker's replies that this frame was waiting for have arrived. Resume the
+         * outgoing transfers that were paused during the wait. */
         a->is_due = !list_is_empty(&a->due);
     }
     if (a->phase == AMQP_PHASE_SASL)

@@ -79,8 +79,9 @@ reply_terminus(const struct amqp_link *link, const struct amqp_attach *attach)
     return t;
 }
 
-/* The mode "mixed" lets the sender choose for each delivery. The server, as a sender, then
- * always chooses not to settle. */
+/* Returns the snd-settle-mode for the attach reply. The mode "mixed" lets the sender
+ * decide for each delivery whether to presettle it. If the server is the sender in that
+ * mode, it never presettles. */
 static uint8_t
 reply_send_mode(const struct amqp_link *link, const struct amqp_attach *attach)
 {
@@ -146,7 +147,8 @@ amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct request
         attach.ours.address = slice_of(node->address, node->address_size);
     if (link->is_producer) {
         link->max_message_bytes = reply->number;
-        /* The address is valid, because the client's address was parsed before and the address of a dynamic node comes from the broker. */
+        /* Parsing cannot fail here. An address from the client has been validated
+         * already, and that of a temporary queue or topic comes from the broker. */
         (void)amqp_address_parse(attach.ours.address, link->is_topic, &link->address);
     }
     send_attach_reply(a, link, &attach,
@@ -236,7 +238,8 @@ is_permitted(const struct amqp *a, struct amqp_link *link, struct slice name)
     uint8_t needed = link->is_producer                 ? ACCESS_PUBLISH
                      : link->options & LINK_IS_BROWSER ? access_to_browse(name)
                                                        : ACCESS_CONSUME;
-    /* Only the broker knows the topic of a subscriber that a link looks up. */
+    /* A link that looks up a durable subscriber names no topic. Only the broker knows
+     * that topic, so the permission cannot be checked here. */
     return link->node_request == NODE_LOOK_UP ||
            amqp_is_permitted(a, name, needed, &link->verdict);
 }
@@ -272,7 +275,8 @@ send_broker_login(struct amqp *a,
     fields->is_presettled = link->is_presettled && !(link->options & LINK_IS_BROWSER);
     fields->options = link->options;
     amqp_node_fill_login(a, link, attach, r->login);
-    /* The selector of a topic subscriber belongs to its subscription. */
+    /* A topic subscriber's selector becomes the filter of its subscription, so the link
+     * itself gets no selector. */
     if (attach->ours.filters.selector.size > 0 && link->node_request != NODE_SUBSCRIBE)
         fields->selector = blob_copy(attach->ours.filters.selector);
     /* A presettled message needs no acknowledgement, so it counts against its queue's
@@ -298,7 +302,8 @@ attach_without_queue(struct amqp *a,
     if (!link->is_coordinator && !link->is_relay)
         return false;
     struct slice outcomes = amqp_terminus_read(&attach->theirs, true).outcomes.data;
-    /* A shorter value is null or an empty array, and lists no outcome. */
+    /* The source may list the outcomes that the client supports. A value that is no
+     * longer than "amqp:" is null or an empty array, and forbids no outcome. */
     link->forbids_rejected =
         outcomes.size > sizeof "amqp:" &&
         memmem(outcomes.data, outcomes.size, rejected, sizeof rejected - 1) == NULL;

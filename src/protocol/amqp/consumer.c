@@ -138,9 +138,13 @@ amqp_drained(struct amqp *a, struct amqp_link *link, const struct drained *drain
     update(a, link);
 }
 
-/* Returns true if the client must get a disposition for a revoked delivery. A transacted session
- * gets none before it has sent an outcome. Qpid JMS sends no outcome for a delivery that the server
- * has settled, so it would commit the results of a message that another consumer also processes. */
+/* Returns true if the server must tell the client, with a disposition, that the broker
+ * has revoked the delivery u.
+ *
+ * On a session that uses transactions, the server stays silent until the client has
+ * sent its own outcome, which makes the commit fail. If the server settled the delivery
+ * first, Qpid JMS would send no outcome. It would then commit the results of a message
+ * that another consumer also processes. */
 static bool
 must_report_revocation(const struct amqp_unsettled *u)
 {

@@ -90,7 +90,8 @@ amqp_accept_open(struct amqp *a,
         return;
     login->link.options = LINK_SOLE_CONNECTION;
     login->node.replaces_connection = wants_to_replace(properties);
-    /* Frames that the client has already sent wait until the leader has replied. */
+    /* Stop parsing the client's frames until the leader has replied to the
+     * registration. */
     a->stream->is_busy = true;
 }
 

@@ -5,8 +5,8 @@
 
 #include <stddef.h>
 
-/* An error condition and its description. Both strings are static, except as
- * amqp_filters_check() describes. */
+/* An AMQP error condition and its description. Both strings are static, except in an
+ * error from amqp_filters_check(), whose text can be in the caller's buffer. */
 struct amqp_error {
     const char *condition; /* NULL if there is no error. */
     const char *text;

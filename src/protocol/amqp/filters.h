@@ -40,9 +40,10 @@ struct amqp_error amqp_filters_check(const struct amqp_filters *filters,
                                      unsigned link_options,
                                      struct filter_error *storage);
 
-/* Appends a filter set with the selector, unless it is empty, and with no-local if
- * is_no_local is set. Appends a null if there is neither. A filter whose entry is empty gets
- * the name and the descriptor that Qpid JMS uses. */
+/* Appends a filter set that contains the selector, if there is one, and the no-local
+ * filter, if is_no_local is set. Appends a null if there is neither. Each filter is
+ * written in the client's own encoding (selector_entry or no_local_entry). If that
+ * field is empty, the filter gets the name and the descriptor that Qpid JMS uses. */
 void amqp_put_filters(struct bytes *out, const struct amqp_filters *filters);
 
 #endif

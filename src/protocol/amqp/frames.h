@@ -65,8 +65,9 @@ void amqp_mark_due(struct amqp *a, struct amqp_session *session);
 /* Ends the connection, and sends a close frame if the AMQP headers have been exchanged.
  * Does nothing if the connection is already ending. */
 void amqp_close(struct amqp *a, enum ending ending, struct amqp_error error);
-/* Like amqp_close(), for a node that cannot continue to serve its clients. The unsettled
- * deliveries of the connection then do not count towards max-deliveries. */
+/* Closes the connection like amqp_close(). Use it if the cause is that this node can no
+ * longer serve its clients. The connection's unsettled deliveries then do not count
+ * towards max-deliveries. */
 void amqp_close_for_node(struct amqp *a, enum ending ending, struct amqp_error error);
 /* Sends the session's pending disposition, and then an end frame with the error, if any. */
 void

@@ -45,7 +45,9 @@
     (AMQP_CAP_ANONYMOUS_RELAY | AMQP_CAP_SOLE_CONNECTION | AMQP_CAP_SHARED_SUBS |      \
      AMQP_CAP_DELAYED_DELIVERY)
 
-/* The client index of a connection's registration with the leader. Links have lower indexes. */
+/* Each link of a connection is a client of the broker and has a client index. This
+ * index, which is higher than that of any link, identifies the connection's own
+ * registration with the leader (broker/connection.h). */
 #define AMQP_REGISTRATION_CLIENT (RPC_CLIENTS - 1)
 
 /* A connection passes through HEADER, SASL, HEADER, OPENING and OPEN. Without SASL, it
@@ -71,12 +73,15 @@ struct amqp_unsettled {
     struct amqp_link *link;
     struct uuid message;
     uint32_t delivery_seq; /* See settle_fields.delivery_seq. */
-    /* The descriptor of the outcome that a transaction gives or once gave the delivery, or 0. */
+    /* The AMQP descriptor of the last outcome that the client sent for this delivery in
+     * a transaction, or 0 if it sent none. A rollback does not reset it. */
     uint8_t outcome;
-    /* True if the client has settled the delivery in a transaction. in_session is then in no tree. */
+    /* True if the client has settled the delivery as part of a transaction. The
+     * delivery has then been removed from the trees of its session. */
     bool is_settled;
-    struct list_node
-        in_transaction; /* Linked while the outcome depends on a transaction. */
+    /* The node in amqp_transaction.deliveries while the delivery is in a
+     * transaction. */
+    struct list_node in_transaction;
 };
 
 /* A producer's delivery, from its first frame to its outcome. */
@@ -125,7 +130,8 @@ struct amqp_link {
     enum node_request node_request : 8;
     /* True if closing the link deletes its temporary queue or durable subscriber. */
     bool deletes_node;
-    bool is_closing; /* True once the broker was asked for that deletion. */
+    /* True once the server has asked the broker to delete the link's queue. */
+    bool is_closing;
     bool is_producer;
     bool is_presettled;
     bool settles_second; /* True if the rcv-settle-mode is "second". */
@@ -153,8 +159,9 @@ struct amqp_link {
     struct bytes parts;
 
     /* Consumers only. */
-    enum outcome
-        default_outcome; /* For a delivery that is settled without an outcome. */
+    /* The outcome that applies if the client settles a delivery without giving
+     * one. */
+    enum outcome default_outcome;
     struct list waiting; /* Deliveries from the broker whose transfer has not begun. */
     struct list unsettled;
     /* In the session's list of consumers that can send, if a delivery is waiting and
@@ -189,7 +196,9 @@ struct amqp_range {
         transaction; /* The id of the transaction to which the outcome refers, or 0. */
     uint8_t outcome; /* The outcome's descriptor, or 0 for no outcome. */
     bool is_producers;
-    bool is_unsettled; /* If set, the disposition leaves it to the client to settle. */
+    /* If set, the disposition reports the outcome without settling the deliveries. The
+     * client then settles them. */
+    bool is_unsettled;
 };
 
 struct amqp_session {
@@ -199,8 +208,9 @@ struct amqp_session {
     struct tree unsettled;
     struct tree
         enlisted; /* Unsettled deliveries that have an outcome in a transaction. */
-    /* The deliveries that ended without an outcome from the client all have keys from
-     * dropped_first up to, but excluding, dropped_end. */
+    /* The range of delivery numbers that contains every delivery that has ended without
+     * an outcome from the client, for example by an ack timeout. dropped_end is
+     * exclusive. A transaction that acknowledges such a delivery must fail. */
     uint64_t dropped_first;
     uint64_t dropped_end;
     bool
@@ -271,8 +281,10 @@ struct amqp {
     uint32_t last_transaction;
     size_t
         transaction_bytes; /* The total size of the parts of all open transactions. */
-    /* A session that the client does not see. It has the consumers that the client has detached
-     * while transactions had some of their deliveries. Their key is their client id. */
+    /* An internal session, invisible to the client. If the client detaches a consumer
+     * while some of its deliveries are in an open transaction, the link moves here
+     * until the transaction ends. The links in this session are keyed by their broker
+     * client ids. */
     struct amqp_session held;
     /* The memory of sessions, links and their data. See amqp_account(). */
     size_t accounted_bytes;
@@ -304,9 +316,10 @@ bool amqp_is_permitted(const struct amqp *a,
                        struct slice name,
                        uint8_t needed,
                        struct access_verdict *ret_verdict);
-/* Returns true if a client that explicitly asks for the queue `name` may create it although a topic
- * has that name too. SQS and SMQ clients that use the name then reach the queue instead of the topic,
- * so the access key must have the permission to manage the topic. */
+/* Returns true if the client may create the queue `name` even if a topic has the same
+ * name. The client must have asked explicitly for a queue. Its access key must also be
+ * allowed to manage the topic, because SQS and SMQ clients that use the name will reach
+ * the new queue instead of the topic. */
 bool amqp_may_share_topic_name(const struct amqp *a,
                                struct slice name,
                                uint16_t link_options);
@@ -347,14 +360,18 @@ struct amqp_error amqp_link_denial(const struct amqp_link *link);
 
 /* --- node.c --- */
 
-/* Returns what the attach asks the broker for. `address` is the parsed address of the attach. For
- * NODE_TEMPORARY and NODE_LOOK_UP, the attach has no address, and this function replaces it. */
+/* Returns how the broker must find or create the link's queue, for example by name or
+ * as a new temporary queue. `address` is the parsed address of the attach. If the
+ * result is NODE_TEMPORARY or NODE_LOOK_UP, the client has given no address, and this
+ * function overwrites *address with the values for that kind of link. */
 enum node_request amqp_node_resolve(const struct amqp_attach *attach,
                                     struct amqp_address *address);
 /* Returns true if the connection must call amqp_register() before the link logs in. */
 bool amqp_node_needs_registration(const struct amqp_link *link,
                                   const struct amqp_attach *attach);
-/* Completes a login whose link.name is the name from the link's address. */
+/* Fills in the fields of a link's login that describe a temporary queue or a topic
+ * subscriber, and sets link->deletes_node. The caller must have set login->link.name to
+ * the name in the link's address. */
 void amqp_node_fill_login(const struct amqp *a,
                           struct amqp_link *link,
                           const struct amqp_attach *attach,
@@ -380,7 +397,8 @@ void amqp_accept_open(struct amqp *a,
                       const struct amqp_value *properties);
 /* Registers the connection with the leader, unless it is already registered. */
 void amqp_register(struct amqp *a);
-/* Handles an RPC message for AMQP_REGISTRATION_CLIENT. */
+/* Handles an RPC message about the connection's registration with the leader, which is
+ * addressed to the client index AMQP_REGISTRATION_CLIENT. */
 void amqp_on_registration(struct amqp *a, const struct rpc_msg *rpc);
 
 /* --- producer.c --- */
@@ -429,8 +447,9 @@ amqp_is_output_full(const struct amqp *a)
 
 /* --- outcome.c --- */
 
-/* Returns the outcome that applies to a delivery that a consumer with standard outcomes
- * settles without one. It is the default-outcome of `source`, or else a failed delivery. */
+/* Returns the outcome to apply if a consumer with LINK_STANDARD_OUTCOMES settles a
+ * delivery without giving an outcome. That is the default-outcome of `source` if it has
+ * one, and otherwise "modified" with delivery-failed set. */
 struct amqp_value amqp_default_outcome(const struct amqp_terminus *source);
 
 /* Returns the effect that a consumer's delivery state has on its message. */

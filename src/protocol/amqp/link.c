@@ -165,7 +165,8 @@ record_dropped(const struct amqp_unsettled *u)
         session->dropped_end = number + 1;
 }
 
-/* If the delivery is already in a transaction, the broker rejects that transaction's commit. */
+/* If u is already in a transaction, nothing more is needed here. The broker will reject
+ * the commit, because the delivery is no longer in flight. */
 void
 amqp_unsettled_drop(struct amqp_unsettled *u)
 {
@@ -305,7 +306,8 @@ amqp_link_close(struct amqp *a, struct amqp_link *link)
     }
     enum outcome outcome =
         link->login->account.is_orderly ? OUTCOME_UNSEEN : OUTCOME_INTERRUPTED;
-    /* If the connection is lost before the discharge, the remaining deliveries must count. */
+    /* The link keeps the deliveries that are in a transaction. If the connection is
+     * lost before that transaction ends, they must count towards max-deliveries. */
     link->login->account.is_orderly = false;
     stop_transfers(a, link);
     amqp_set_credit(a, link, 0, false);

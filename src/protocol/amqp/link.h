@@ -39,8 +39,9 @@ struct request *amqp_link_request(struct amqp *a,
 void amqp_link_fail(struct amqp *a, struct amqp_link *link, struct amqp_error error);
 /* Frees the link. The broker requeues the link's unacknowledged messages. */
 void amqp_link_free(struct amqp *a, struct amqp_link *link);
-/* Frees a link that the client has ended. If a transaction has deliveries of the link, moves the
- * link to a->held instead, and requeues only its other deliveries. */
+/* Frees a link that the client has ended. If some of the link's deliveries are in a
+ * transaction, the link is not freed yet. It moves to the internal session a->held, and
+ * only its other deliveries are requeued. */
 void amqp_link_close(struct amqp *a, struct amqp_link *link);
 /* Frees a link in a->held if it has no deliveries and no pending requests. */
 void amqp_link_free_if_unused(struct amqp *a, struct amqp_link *link);
@@ -55,8 +56,9 @@ void amqp_link_unqueue(struct amqp_link *link, struct delivery *d);
 
 /* Removes an unsettled delivery from its session, link and transaction, and frees it. */
 void amqp_unsettled_free(struct amqp_unsettled *u);
-/* Frees a delivery that has ended without the client's outcome. A transaction that later gives
- * the delivery an outcome fails. */
+/* Frees a delivery that has ended before the client sent an outcome, for example
+ * because of an ack timeout. If the client later sends an outcome for it in a
+ * transaction, that transaction fails. */
 void amqp_unsettled_drop(struct amqp_unsettled *u);
 /* Asks the broker to requeue the delivery's message with this outcome, and frees the delivery. */
 void

@@ -158,8 +158,9 @@ apply_expiry_time(const struct amqp_options *options,
         return;
     uint64_t now_ms = options->wall_ms_cb(options->context);
     if (expiry.number <= now_ms) {
-        /* A time to live of 0 means "never", so the message gets the shortest one, and a
-         * delay that keeps it from consumers until it has expired. */
+        /* The message has already expired, but a time to live of 0 would mean that it
+         * never expires. Give it 1 ms to live and a delay of 1 ms, so that no consumer
+         * receives it. */
         fields->ttl_ms = 1;
         fields->delay_secs = 0;
         fields->delay_rest_ms = 1;

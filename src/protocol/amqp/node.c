@@ -11,13 +11,15 @@
 #include <ctype.h>
 #include <string.h>
 
-/* The maximum lengths of the client id and the subscription name within a queue's name. */
+/* The name of a subscriber's queue includes at most this many bytes of the client id
+ * and of the subscription name. */
 #define SHOWN_CLIENT_BYTES 24
 #define SHOWN_NAME_BYTES   40
 
 #define ENCODED_COPY         "\xa3\4copy"
 #define ENCODED_NEVER        "\xa3\5never"
-/* A map with the key "lifetime-policy" and an empty list that has the given descriptor. */
+/* The AMQP encoding of a map with one entry. Its key is "lifetime-policy", and its
+ * value is an empty list with the descriptor `code`. */
 #define ENCODED_POLICY(code) "\xc1\x16\2\xa3\17lifetime-policy\0\x53" code "\x45"
 
 _Static_assert(sizeof DURABLE_PREFIX + SHOWN_CLIENT_BYTES + SHOWN_NAME_BYTES + 2 +
@@ -101,7 +103,8 @@ enum node_request
 amqp_node_resolve(const struct amqp_attach *attach, struct amqp_address *address)
 {
     const struct amqp_terminus *t = &attach->ours;
-    /* The caller rejects a dynamic terminus whose address has a form without link options. */
+    /* The address forms queues/NAME and topics/NAME have no link options and cannot be
+     * dynamic. The caller rejects that combination. */
     if (t->is_dynamic && address->options != 0) {
         /* A consumer cannot receive from a topic directly, so a dynamic source is a queue. */
         bool is_topic = attach->is_producer &&

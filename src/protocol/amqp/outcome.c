@@ -118,8 +118,9 @@ settle_range(struct amqp *a,
              const struct amqp_value *state,
              bool is_settled)
 {
-    /* The reason is built once and shared by the whole range. It is therefore in the form
-     * of the link that has the range's first delivery. */
+    /* All deliveries in the range share one failure reason, which is built only once.
+     * Its format depends on the options of a link, and the link of the first delivery
+     * decides. */
     bool needs_reason = state->descriptor == AMQP_REJECTED;
     struct blob *reason = NULL;
     uint64_t end = a->settling_end != 0 ? a->settling_end : session->next_delivery;
@@ -179,9 +180,10 @@ settle_enlisted(const struct amqp_session *session, const uint64_t range[2])
 /* Adds the unsettled deliveries in the range to the transaction that `state` names, and returns
  * their number. If the transaction is unknown, detaches the links of the deliveries.
  *
- * Two kinds of deliveries are left for settle_range(), which requeues them. One kind is on a link
- * without transactions. The other kind was rolled back, and the client now settles it without
- * replacing its old state. */
+ * A delivery is left for settle_range() to requeue in two cases. The first is that its
+ * link does not support transactions. The second is that its transaction was rolled
+ * back, and the client now settles it with a state that still names that
+ * transaction. */
 static uint64_t
 enlist_range(struct amqp *a,
              struct amqp_session *session,

@@ -27,8 +27,12 @@ is_routing_error(struct amqp_error error)
            strcmp(error.condition, "amqp:unauthorized-access") == 0;
 }
 
-/* Rejects a delivery, and makes its transaction fail. If the client cannot receive the outcome, then
- * an unknown transaction or a routing error detaches the link instead. */
+/* Rejects an incoming delivery, and makes its transaction fail if it has one.
+ *
+ * If the link does not allow the outcome "rejected", an unsettled delivery detaches the
+ * link instead. A presettled delivery gets no outcome. It detaches the link only if it
+ * names an unknown transaction, or if a relay link cannot route it outside a
+ * transaction. */
 static void
 reject(struct amqp *a,
        struct amqp_link *link,
@@ -234,7 +238,8 @@ receive_payload(struct amqp *a,
     amqp_link_forget_parts(a, link);
 }
 
-/* Counts a send in the transaction with this id as begun or as finished. */
+/* Updates the number of incomplete sends in the transaction with this id, when a send
+ * begins or finishes. Does nothing if the transaction is unknown. */
 static void
 count_send(struct amqp *a, uint32_t id, bool is_finished)
 {
@@ -327,6 +332,8 @@ amqp_on_transfer(struct amqp *a,
     }
     if (transfer->transaction != AMQP_NO_TRANSACTION && !link->is_in_transfer)
         count_send(a, transfer->transaction, true);
-    /* Only published messages get a broker reply that would renew the credit. */
+    /* Credit is normally renewed when the broker confirms a publish. Some deliveries,
+     * such as rejected ones and those in a transaction, get no such reply, so renew it
+     * here too. */
     amqp_grant_credit(a, link);
 }

@@ -81,7 +81,8 @@ amqp_relay_publish(struct amqp *a,
     struct transaction *parts = transaction_new();
     if (parts == NULL)
         blob_put(publish->body);
-    /* One message cannot exceed a transaction's limits, so any error is a lack of memory. */
+    /* A single message cannot exceed the limits of a transaction, so
+     * transaction_add_send() can fail here only for lack of memory. */
     if (parts == NULL || transaction_add_send(parts, target, publish) != 0) {
         transaction_free(parts);
         a->stream->ending = ENDING_NO_MEMORY;

@@ -159,9 +159,10 @@ roll_back_first(struct amqp *a,
     return !amqp_must_await_replies(a);
 }
 
-/* Notes that the client itself ends the link, so that the broker does not treat the link as a
- * lost consumer. has_error is true if the client's frame reports an error. A link with standard
- * outcomes is then treated as lost, because one of its messages may have caused the error. */
+/* Records that the client has ended the link deliberately, so that the broker does not
+ * treat it like a consumer that has crashed. has_error is true if the client's frame
+ * reports an error. A link with LINK_STANDARD_OUTCOMES then still counts as crashed,
+ * because one of its messages may have caused the error. */
 static void
 mark_orderly(struct amqp_link *link, bool has_error)
 {

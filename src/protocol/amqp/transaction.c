@@ -67,8 +67,9 @@ amqp_transaction_find(const struct amqp *a, uint32_t id)
 
 /* --- Collecting the parts --- */
 
-/* Removes the transaction's parts from it and from the connection's memory. The caller owns the
- * result, which may be NULL. */
+/* Detaches t->parts, the buffered sends and outcomes, from the transaction and
+ * subtracts their size from the connection's total. The caller owns the result, which
+ * may be NULL. */
 static struct transaction *
 take_parts(struct amqp *a, struct amqp_transaction *t)
 {
@@ -203,9 +204,10 @@ amqp_transaction_commit(struct amqp *a,
 
 /* Removes all deliveries from a transaction that will not be committed.
  *
- * Section 4.4.4.2 gives a delivery that the client has settled the default outcome of its source.
- * A rollback must not remove a message, so the default outcomes accepted and rejected are replaced
- * by a failed delivery. */
+ * If the client has already settled a delivery, section 4.4.4.2 prescribes the default
+ * outcome of the link's source. A rollback must not remove a message, however. If the
+ * default outcome is "accepted" or "rejected", the message is therefore requeued as a
+ * failed delivery. */
 static void
 return_deliveries(struct amqp *a, struct amqp_transaction *t)
 {

@@ -21,15 +21,18 @@
 #include "protocol/amqp/internal.h"
 #include "protocol/amqp/message.h"
 
-/* Transaction ids are sent as decimal text. No transaction has one of these two ids. */
+/* Two reserved values that are never the id of a transaction. Real ids are sent to the
+ * client as decimal text. */
 #define AMQP_NO_TRANSACTION      0
 #define AMQP_INVALID_TRANSACTION UINT32_MAX
 
 /* The maximum number of transactions per connection. A JMS session declares its next transaction
  * while the previous one is being committed, and therefore needs two. */
 #define AMQP_MAX_TRANSACTIONS      (2 * LIMIT_AMQP_SESSIONS)
-/* The maximum total size of the sends and outcomes in a connection's open transactions. It is
- * below a network thread's usual output budget, so that a single client gets an error and is not evicted. */
+/* The maximum total size of the sends and outcomes in a connection's open transactions.
+ * This memory counts towards the network thread's budget for output. The limit is below
+ * the usual size of that budget, so that a client with oversized transactions gets an
+ * error before the thread has to close its connection. */
 #define AMQP_MAX_TRANSACTION_BYTES (16u << 20)
 /* The maximum size of a message to a coordinator. */
 #define AMQP_MAX_CONTROL_BYTES     4096
@@ -44,7 +47,9 @@
 
 struct amqp_transaction {
     struct amqp_entry in_connection; /* Keyed by the transaction id. */
-    /* In amqp.expiring from the first send or outcome until the discharge or the timeout. */
+    /* The node in the list amqp.expiring. It is linked from the transaction's first
+     * send or outcome until the client commits or rolls back, or the transaction times
+     * out. */
     struct list_node in_expiring;
     uint64_t deadline_ms;
     struct amqp_link *coordinator; /* The link on which the transaction was declared. */
@@ -63,7 +68,8 @@ struct amqp_transaction {
  * the request's context, and comes back with the reply. */
 struct amqp_origin {
     uint32_t client; /* The client id of the coordinator or relay link. */
-    /* For a commit, transfer.transaction is the transaction that is being committed. */
+    /* The transfer that caused the request. For a commit, transfer.transaction is the
+     * id of the transaction that is being committed. */
     struct amqp_transfer transfer;
 };
 

@@ -56,8 +56,9 @@ put_attribute(struct bytes *out, bool is_first, const struct sqs_block_attribute
     bytes_put_text(out, "\"}");
 }
 
-/* A message has either `stored` attributes from SQS or SNS, or the converted attributes in
- * `published`. */
+/* Appends the notification's message attributes. A message from SQS or SNS has them in
+ * `stored`, in the SQS encoding. A message from another protocol has them in
+ * `published`, already converted. */
 static void
 put_attributes(struct bytes *out, struct slice stored, const struct content *published)
 {
@@ -106,7 +107,7 @@ notification_put(struct bytes *out,
     put_topic_arn(out, region, envelope->topic);
     if (block.subject.size > 0)
         put_joined(out, "\",\"Subject\":\"", block.subject, "");
-    /* A stored body is already the contents of a JSON string. */
+    /* published->body is already JSON-escaped, so it is copied unchanged. */
     bytes_put_text(out, "\",\"Message\":\"");
     bytes_put_slice(out, published->body);
     bytes_put_u8(out, '"');
@@ -116,8 +117,9 @@ notification_put(struct bytes *out,
                    ",\"SignatureVersion\":\"1\",\"Signature\":\"" SIGNATURE "\""
                    ",\"SigningCertURL\":\"https://sns.",
                    region, ".amazonaws.com/SimpleNotificationService-unsigned.pem\"");
-    /* The reserved domain "invalid" never resolves. A link cannot unsubscribe, because every
-     * request must be signed. */
+    /* UnsubscribeURL is a placeholder in the reserved domain "invalid", which never
+     * resolves. A real URL could not work, because Holdfast accepts only signed
+     * requests. */
     bytes_put_text(out, ",\"UnsubscribeURL\":\"https://holdfast.invalid/"
                         "?Action=Unsubscribe&SubscriptionArn=");
     put_topic_arn(out, region, envelope->topic);

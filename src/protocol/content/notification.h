@@ -6,17 +6,20 @@
 
 #include "protocol/content/content.h"
 
-/* Returns the SequenceNumber of a FIFO topic's message, given the id that its publisher received.
- * As on AWS, the number has 20 digits and differs from the SequenceNumber of the copy in a queue. */
+/* Returns the SNS SequenceNumber of a message in a FIFO topic. publish_id is the
+ * message id that the publisher received. As on AWS, the number has 20 digits, and
+ * differs from the SQS SequenceNumber that the message gets in a subscribed queue. */
 static inline uint64_t
 notification_sequence(const struct uuid *publish_id)
 {
     return UINT64_C(10000000000000000000) + uuid7_sequence(publish_id);
 }
 
-/* Appends the notification as JSON text. message_id is the id of the copy in its queue. `published` is the message as it was published, converted
- * with ATTRIBUTES_SQS as the encoding that needs no conversion. The result depends only on the
- * arguments, so every delivery of a message has the same body. Any thread. */
+/* Appends the SNS notification for a message as JSON text. message_id is the id that
+ * the message has in the subscribed queue. `published` is the original message, from a
+ * content_init() call with ATTRIBUTES_SQS as the parameter `own`. The result depends
+ * only on the arguments, so every delivery of a message has the same body. Any
+ * thread. */
 void notification_put(struct bytes *out,
                       const struct uuid *message_id,
                       const struct content *published,

@@ -256,7 +256,8 @@ smq_send_respond(struct smq_response_state *a, struct api_request *api_request)
             put_id(&api_request->results[i].id, body);
             put_md5(md5.data, body);
         }
-        /* The Python SDK cannot read a partly failed batch that has additional elements. */
+        /* Write the message group only if no entry has failed. The Python SDK cannot
+         * parse that additional element in the response to a partly failed batch. */
         if (is_valid)
             put_group(key, body);
         bytes_put_text(body, a->saved.is_batch ? "</Message>" : "");

@@ -171,7 +171,8 @@ use_value(struct conversion *c, struct slice type, struct smq_property *p)
     if (header_token_equal(type, "string")) {
         p->type = SMQ_TYPE_STRING;
     } else if (header_token_equal(type, "number")) {
-        /* Alibaba's service accepts any text as a NUMBER, so this is not an error. */
+        /* Alibaba's service accepts any text as a NUMBER. Holdfast does too, but stores
+         * a value that is not numeric as a STRING. */
         p->type = is_number(p->value) ? SMQ_TYPE_NUMBER : SMQ_TYPE_STRING;
     } else if (header_token_equal(type, "boolean")) {
         bool is_true = header_token_equal(p->value, "true");
@@ -263,7 +264,8 @@ smq_properties_read(struct smq_request_state *a,
 
 /* --- Responses --- */
 
-/* Writes one list of properties, whose start tag is omitted until the first property. */
+/* The state for writing the user properties or the system properties of a message. The
+ * list's start tag is written with its first property, so an empty list is omitted. */
 struct list_writer {
     const struct property_list *list;
     struct bytes *out;

@@ -45,7 +45,8 @@ struct algorithm {
     const char *terminator;
 };
 
-/* The Java SDK uses the second variant in Alibaba's private clouds. */
+/* The variants of signature version 4. The Java SDK uses the APSARA variant in
+ * Alibaba's private clouds. */
 static const struct algorithm algorithms[] = {
     {"MNS4-HMAC-SHA256", "aliyun_v4", "aliyun_v4_request"},
     {"APSARA-MNS4-HMAC-SHA256", "apsara_v4", "apsara_v4_request"},

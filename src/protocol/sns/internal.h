@@ -77,11 +77,12 @@ struct sns_exchange {
     struct slice region; /* The region that the client signed with. */
     /* The plain name of the request's topic, or empty if it names none. */
     struct slice topic;
-    /* Only while the request is parsed. An action may append data for its *_respond()
-     * function to x->saved_state. */
+    /* The next two fields are valid only while the request is parsed. During that time,
+     * an action may append data for its _respond() function to x->saved_state. */
     const struct params *params;
     struct signer signer;
-    /* Only while the response is written: the data that the action has appended. */
+    /* The data that the action's _request() function has appended to x->saved_state.
+     * Valid only while the response is written. */
     struct slice saved;
 };
 
@@ -258,7 +259,8 @@ bool sns_list_tags_respond(struct sns_exchange *e, const struct api_request *req
 
 /* --- permission.c --- */
 
-/* Returns the Policy of the topic e->topic while none is set. The result is borrowed from
+/* Returns the default value of the attribute Policy for the topic e->topic, which
+ * applies until a client sets a policy. The result is borrowed from
  * thread_context->text. */
 struct slice sns_default_policy(struct sns_exchange *e);
 

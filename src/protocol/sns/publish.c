@@ -1,11 +1,12 @@
 /* Implements Publish and PublishBatch.
  *
- * A message is stored exactly like a message that SQS sends, with the Subject and the client's
- * region in addition. It is therefore ready for raw delivery, and a network thread renders it as
- * a notification when a consumer receives it (protocol/content/notification.h).
+ * A message is stored exactly like a message that SQS sends, with the Subject and the
+ * client's region in addition. Raw delivery therefore needs no conversion. For other
+ * subscriptions, a network thread wraps the message in an SNS notification when a
+ * consumer receives it (protocol/content/notification.h).
  *
- * An invalid entry rejects its whole batch, as in SNS. An entry fails by itself only if the broker
- * has no capacity for it. */
+ * An invalid entry rejects its whole batch, as in SNS. A batch can partly succeed only
+ * if the broker lacks the capacity for some entries. */
 #include "base/json_walk.h"
 #include "base/text.h"
 #include "protocol/content/notification.h"
@@ -151,8 +152,10 @@ select_message(struct sns_exchange *e, struct slice *body)
                     "text member named default");
 }
 
-/* Returns the value of the named attribute if it is a valid label (queue/envelope.h), and otherwise
- * an empty slice. In SNS, the attributes "kind" and "topic" may have any value. */
+/* Returns the value of the named attribute for use as the message's kind or subject (a
+ * label, see queue/envelope.h). Returns an empty slice if the value is not a valid
+ * label. That is not an error, because SNS allows any value in the attributes "kind"
+ * and "topic". */
 static struct slice
 label_of(const struct sns_exchange *e, size_t count, const char *name, size_t max_bytes)
 {
@@ -307,8 +310,9 @@ read_entries(struct sns_exchange *e,
         total_bytes += request->send[i].publish.counted_bytes;
         bytes_put_block(&e->x->saved_state, entries[i].fields[FIELD_ID]);
     }
-    /* MaximumMessageSize also limits the sum of a batch. The broker compares the counted size of
-     * each message with that limit, so the first message carries the sum. */
+    /* The topic's MaximumMessageSize also limits the total size of a batch. The broker
+     * only compares each message's counted_bytes with that limit, so report the total
+     * as the size of the first message. */
     request->send[0].publish.counted_bytes = (uint32_t)total_bytes;
     request->flags = API_IS_ATOMIC;
     return total_bytes <= SNS_MESSAGE_BYTES || fail_publish(e, FAILURE_BODY_SIZE, true);

@@ -70,7 +70,9 @@ read_arn(struct sns_exchange *e, const char *parameter, struct arn *ret_arn)
     return true;
 }
 
-/* Sets e->topic. The broker reports a name with invalid characters as a missing topic. */
+/* Sets e->topic, and checks the name's length and that it has no slash or NUL. Other
+ * invalid characters need no check here, because the broker then finds no such
+ * topic. */
 static bool
 set_topic(struct sns_exchange *e, const char *parameter, struct slice name)
 {

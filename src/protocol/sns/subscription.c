@@ -212,7 +212,8 @@ sns_subscribe_request(struct sns_exchange *e)
     for (size_t i = 0; i < count; i++)
         if (!assign(e, SUBSCRIBE_REASON, rows[i].fields[0], rows[i].fields[1], &s))
             return NULL;
-    /* An empty value does not conflict with the value of an existing subscription. */
+    /* Treat an empty FilterPolicy or RedrivePolicy as omitted, so that it does not
+     * conflict with the value in an existing subscription. */
     if (s.policy.size == 0)
         s.sets &= (uint8_t)~API_SETS_POLICY;
     if (s.fallback.size == 0)
@@ -304,7 +305,8 @@ sns_get_subscription_request(struct sns_exchange *e)
                                            : NULL;
 }
 
-/* Returns the ARN of a queue between two texts, borrowed from the scratch buffer. */
+/* Returns the concatenation of `before`, the queue's ARN and `after`. The result is
+ * borrowed from the scratch buffer. */
 static struct slice
 queue_arn_in(struct sns_exchange *e,
              const char *before,
@@ -332,7 +334,9 @@ put_summary(struct sns_exchange *e,
     put(e, "Owner", slice_from_text(AWS_ACCOUNT));
 }
 
-/* Returns the client's own text, unless an operator has since chosen another fallback queue. */
+/* Returns the subscription's RedrivePolicy. That is the text that the client has set,
+ * as long as it names the current fallback queue. If an operator has since changed that
+ * queue, returns a generated policy. */
 static struct slice
 redrive_policy_of(struct sns_exchange *e, const struct api_subscription *s)
 {

@@ -66,8 +66,9 @@ store(const struct assignment *a)
     return NULL;
 }
 
-/* Sets a setting whose attribute SNS returns only after a client has set it. The empty
- * metadata entry `marker` records that fact. */
+/* Sets the setting `id` for an attribute that SNS reports only after a client has set
+ * it. An empty metadata entry with the name `marker` records that a client has done
+ * so. */
 static const char *
 store_setting(const struct assignment *a,
               const char *marker,
@@ -151,7 +152,8 @@ set_max_size(const struct assignment *a)
                          (uint64_t)size_bytes);
 }
 
-/* Clients also send the value false for a standard topic. */
+/* Sets ContentBasedDeduplication. Only a FIFO topic can enable it, but clients also
+ * send the value false for a standard topic, so that is accepted. */
 static const char *
 set_content_dedup(const struct assignment *a)
 {
@@ -175,7 +177,9 @@ set_scope(const struct assignment *a)
                                                                : DEDUP_SCOPE_QUEUE);
 }
 
-/* Every topic has an archive, so an empty policy leaves the retention period unchanged. */
+/* Sets ArchivePolicy, which determines the setting archive-days. In SNS, an empty
+ * policy turns archiving off. Here it leaves the archive and its retention period
+ * unchanged. */
 static const char *
 set_archive_policy(const struct assignment *a)
 {

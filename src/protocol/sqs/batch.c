@@ -189,7 +189,8 @@ batch_respond(struct response_state *b, struct api_request *api_request)
 {
     struct saved_entry saved;
     if (api_request != NULL && api_request->code != 0) {
-        /* If one entry has caused the rejection of a FIFO batch, its result has the details. */
+        /* If a FIFO batch was rejected because of one entry, report that entry's error,
+         * which is more specific. */
         for (unsigned i = 0; is_send(b) && i < api_request->entries; i++)
             if (api_request->results[i].code == api_request->code)
                 return error_of_result(b, &api_request->results[i]);

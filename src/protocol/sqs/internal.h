@@ -49,8 +49,9 @@ struct sqs_saved {
 /* The saved state of one batch entry, or of the only entry of a single-message
  * action. */
 struct saved_entry {
-    /* If set, the entry failed validation and is not in the API request. A copy of the error's
-     * text, with text_size bytes including the NUL, follows this struct in the saved state. */
+    /* If this is an error, the entry has failed validation and is not in the API
+     * request. A copy of the error's text then follows this struct in the saved state.
+     * The copy has text_size bytes, including the NUL. */
     struct sqs_error error;
     uint16_t text_size;
     uint8_t id_size;
@@ -109,8 +110,8 @@ struct sqs_request_result sqs_request_ok(struct api_request *api_request);
 /* Returns a result with the given fault and static text, which may be NULL. */
 struct sqs_request_result sqs_request_refuse(enum sqs_fault fault, const char *text);
 
-/* Returns a result that holds api_request if there is no error. Otherwise frees api_request, which
- * must not be NULL, and returns a result with the error. */
+/* Returns a result that holds api_request if `error` is FAULT_NONE. Otherwise frees
+ * api_request and returns a result that holds `error`. api_request must not be NULL. */
 struct sqs_request_result sqs_request_unless(struct sqs_error error,
                                              struct api_request *api_request);
 

@@ -11,13 +11,16 @@ struct outgoing {
     /* The body with JSON escapes if the request has it in that form. Otherwise NULL data. */
     struct slice wire;
     struct slice group;
-    /* True if the destination is a FIFO queue or topic. If block.dedup has NULL data, the
-     * deduplication id is then the SHA-256 of the body. The broker accepts such an id only if
+    /* True if the destination is a FIFO queue or topic. If the client has given no
+     * deduplication id (block.dedup.data is NULL), a FIFO message gets the SHA-256 of
+     * its body as that id. The broker accepts this generated id only if
      * ContentBasedDeduplication is enabled. */
     bool is_fifo;
     const struct sqs_attribute
         *attributes; /* block.count attributes, sorted by name. */
-    /* The metadata to store. The fields body_md5 and `attributes` are ignored. */
+    /* The SQS fields to store with the message, such as its sender and deduplication
+     * id. outgoing_fill() ignores block.body_md5 and block.attributes, and computes
+     * them. */
     struct sqs_block block;
     struct labels labels;
 };

@@ -40,7 +40,8 @@ struct attribute {
     uint32_t max;
     const char *words[2]; /* The words for the values 0 and 1. */
     bool is_fifo_only;
-    /* For a stored attribute, the value of a queue whose metadata lacks it, or NULL. */
+    /* The default value of an attribute that is stored in the queue's metadata, or NULL
+     * if it has no default. */
     const char *usual;
     struct sqs_error (*check_cb)(struct slice text); /* Validates a SHAPE_TEXT value. */
 };
@@ -150,8 +151,9 @@ add_change(struct api_request *api_request,
                         slice_from_text(name), value);
 }
 
-/* Stores an attribute that the request implies but does not state. An existing queue with another
- * value is therefore no reason for CreateQueue to fail. An empty value removes the attribute. */
+/* Sets an attribute that the request does not contain, but that follows from its other
+ * attributes. An empty value removes the attribute. CreateQueue does not compare such
+ * an attribute with an existing queue, so a different value there causes no error. */
 static void
 add_implied(struct api_request *api_request, const char *name, struct slice value)
 {
@@ -174,8 +176,8 @@ set_redrive_policy(struct request_state *a,
         text.size == 0 ? sqs_no_error() : redrive_policy_parse(text, &policy);
     if (error.fault != FAULT_NONE)
         return error;
-    /* SQS lets an existing queue be its own dead-letter queue. Its messages are then delivered
-     * indefinitely, as if it had no policy. */
+    /* SQS lets an existing queue name itself as its dead-letter queue. The queue then
+     * redelivers its messages without limit, as if it had no RedrivePolicy. */
     bool is_own =
         api_request->operation == API_QUEUE_SET && slice_equal(policy.queue, a->queue);
     struct slice target = is_own ? slice_of(NULL, 0) : policy.queue;
@@ -332,7 +334,8 @@ queue_attributes_conflict(const struct api_request *reply)
     struct reader r = reader_of(metadata_slice(reply->metadata));
     struct metadata_entry entry = {
         METADATA_ATTRIBUTE, slice_from_text(REDRIVE_POLICY), {NULL, 0}};
-    /* The only setting that the table lacks, dead-letter-queue, is part of RedrivePolicy. */
+    /* Name RedrivePolicy by default. The differing setting can be missing from the
+     * attribute table only if it is dead-letter-queue, which RedrivePolicy sets. */
     if (!metadata_next(&r, &entry))
         for (size_t i = 0; i < COUNT; i++)
             if (table[i].shape != SHAPE_REPORTED &&
@@ -446,7 +449,8 @@ put_stored(struct response_state *b, const struct attribute *a, struct slice met
     struct slice value = metadata_attribute(metadata, a->name);
     if (value.size == 0 && a->usual != NULL)
         value = slice_from_text(a->usual);
-    /* SQS omits the default reuse period of a queue that has no KMS key. */
+    /* SQS omits KmsDataKeyReusePeriodSeconds if it has its default value and the queue
+     * has no KMS key. */
     if (strcmp(a->name, KMS_REUSE) == 0 && is_text(value, a->usual) &&
         metadata_attribute(metadata, KMS_KEY).size == 0)
         return;

@@ -70,8 +70,9 @@ bits_of(struct slice name)
 }
 
 /* Saves the requested system attributes as bits, and the requested message attribute
- * names as length-prefixed strings in a->more. An unknown system attribute name
- * selects nothing. It is not an error, because the API also lists the queue attributes here. */
+ * names as length-prefixed strings in a->more. An unknown system attribute name selects
+ * nothing. Such a name is not an error, because the SQS API also allows the names of
+ * queue attributes in this parameter. */
 static void
 save_wanted_names(struct request_state *a)
 {
@@ -223,8 +224,9 @@ put_topic_attributes(struct response_state *b, const struct api_message *m)
         const char *name = system_attribute_info(f->id)->sqs;
         if (name == NULL || (b->saved.wanted & (uint32_t)WANT_TOPIC_BASE << f->id) == 0)
             continue;
-        /* A copy with a delivery form of SNS has only the attributes that SQS defines, unless it
-         * is replayed. */
+        /* A message from a subscription with the delivery form `raw` or `sns` must look
+         * as it does on AWS. Omit Holdfast's own system attributes, except for the one
+         * that marks a replayed message. */
         if (m->fields.form != FORM_NATIVE && f->id != SYSTEM_ATTRIBUTE_REPLAYED)
             continue;
         if (f->id == SYSTEM_ATTRIBUTE_SEQUENCE)
@@ -256,7 +258,8 @@ put_system(struct response_state *b,
     if ((wanted & WANT_FIRST) != 0)
         output_pair_number(o, "Attribute", "ApproximateFirstReceiveTimestamp",
                            m->first_ms);
-    /* SNS does not pass the ids of a FIFO topic's message on to a standard queue. */
+    /* When SNS delivers from a FIFO topic to a standard queue, it omits the message
+     * group id and the deduplication id. */
     if (m->fields.form != FORM_NATIVE && !b->is_fifo && stored->dedup.size > 0)
         wanted &= ~(uint32_t)(WANT_GROUP | WANT_DEDUP);
     if ((wanted & WANT_GROUP) != 0)
@@ -341,7 +344,8 @@ stored_of(struct response_state *b,
     if (content->is_notification && m->fields.attributes_kind == ATTRIBUTES_SQS &&
         sqs_block_read(slice_of(slice_end(content->key), m->fields.attributes_size),
                        &stored) == ST_OK)
-        /* The stored MD5 and attributes belong to the message inside the notification. */
+        /* The body is an SNS notification. The stored MD5 and attributes describe the
+         * original message inside it, so do not return them. */
         return (struct sqs_block){
             .sender = stored.sender, .dedup = stored.dedup, .trace = stored.trace};
     struct envelope envelope = envelope_of(m->body, &m->fields);

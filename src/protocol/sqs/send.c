@@ -146,8 +146,9 @@ fill_send(struct request_state *a,
     return true;
 }
 
-/* A FIFO batch is rejected as a whole if an entry is invalid. Otherwise the later messages of the
- * entry's group would overtake the corrected message. */
+/* Builds the API request for SendMessage or SendMessageBatch. One invalid entry rejects
+ * a whole FIFO batch. Otherwise the later messages of the entry's message group would
+ * be stored before the client could correct and resend that entry. */
 struct sqs_request_result
 send_request(struct request_state *a)
 {

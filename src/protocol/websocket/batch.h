@@ -23,7 +23,8 @@ enum ws_batch_kind {
     WS_BATCH_ACK_RESULTS,
 };
 
-/* The flags of a publish. Each except the first announces a field. */
+/* The flags of a publish entry. Each flag except WS_BATCH_BINARY means that the entry
+ * contains the corresponding optional field. */
 enum ws_batch_flag {
     WS_BATCH_BINARY = 1 << 0,
     WS_BATCH_SEQ = 1 << 1,

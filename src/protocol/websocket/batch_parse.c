@@ -79,7 +79,8 @@ read_attributes(struct entry_parser *e)
         e->publish->fields.attributes_kind = ATTRIBUTES_JSON;
 }
 
-/* publish_set_parts() validates the labels, because only a topic rejects invalid ones. */
+/* Reads the optional text fields of an entry. The kind and the subject are validated
+ * later, by publish_set_parts(), because invalid ones are an error only for a topic. */
 static void
 read_texts(struct entry_parser *e)
 {
@@ -104,8 +105,9 @@ read_texts(struct entry_parser *e)
         read_attributes(e);
 }
 
-/* Reads publish i of the batch. `forgotten` is the producerack of the batch. Returns false if memory
- * is exhausted. */
+/* Reads publish i of the batch. `forgotten` is the batch's field producerack, the
+ * sequence number up to which the client will not retry publishes. Returns false if
+ * memory is exhausted. */
 static bool
 read_publish(struct reader *in,
              uint64_t forgotten,

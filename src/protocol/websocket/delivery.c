@@ -146,8 +146,9 @@ enum {
     ENTRY_FIXED_BYTES = ENTRY_BODY_SIZE + 4,
 };
 
-/* Appends a JSON object with the fields of a delivery that a batch has no binary form for, or nothing
- * if the delivery has no such field. Returns the number of appended bytes. */
+/* Appends a JSON object with the delivery's attributes and system attributes, for which
+ * a batch entry has no binary fields. Appends nothing if the delivery has neither.
+ * Returns the number of appended bytes. */
 static uint32_t
 put_other_fields(const struct delivery *d, const struct content *c, struct bytes *out)
 {

@@ -47,9 +47,11 @@ struct websocket {
      * by LIMIT_EXTENDED_FRAME_BYTES instead of max-ws-msg-len. */
     bool has_extended_limit;
     bool has_batches; /* True if the login has enabled batches (batch.h). */
-    /* The size of the last frame with a delivery batch, or 0 if it accepts no further entry. */
+    /* The size of the last frame with a batch of deliveries, if further deliveries may
+     * be added to that frame. Otherwise 0. */
     uint32_t open_frame_bytes;
-    /* The results so far of a client's batch whose remaining requests are still pending. */
+    /* A client's batch can be split into several requests. This buffer collects their
+     * results until the last request has completed. */
     struct bytes results;
     struct request_source source;
     struct login *login;

@@ -389,7 +389,9 @@ publish_read(struct request_parser *p,
              uint16_t *code)
 {
     struct members m = find_members(&p->object);
-    if (m.seq != NULL) /* A login, an addmsg command or a subscriber has no producer. */
+    /* Only a publisher can use sequence numbers. This function reads the publish inside
+     * a login, an addmsg command or a subscriber's request. */
+    if (m.seq != NULL)
         code_add(code, FAILURE_SEQUENCE);
     return read_fields(p, &m, source, out, code);
 }

@@ -116,7 +116,8 @@ request_parse_transaction(struct request_parser *p,
         code = read_sends(p, source, &list, t, &position);
     }
     if (code != 0) {
-        /* The leader only puts the error reply in order, so it needs none of the parts. */
+        /* The invalid request still goes to the leader, so that its error reply stays
+         * in order with the other replies. An empty transaction is enough for that. */
         transaction_free(t);
         if ((t = transaction_new()) == NULL)
             return NULL;

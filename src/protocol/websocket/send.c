@@ -23,9 +23,9 @@
 #define LONG_BYTES        (3 * OUTPUT_RECORD_BYTES)
 /* The maximum size of a frame up to its body, including the header. */
 #define BEFORE_BODY_MAX   512
-/* A delivery batch is extended only while its frame is smaller than this, and only by a message that
- * is also smaller than this. Even after a conversion, the batch is then within the limits of the
- * protocol. */
+/* A delivery is added to the previous delivery's frame only if both that frame and the
+ * new message are smaller than this. The batch then stays within the protocol's size
+ * limit, even if converting the body enlarges it. */
 #define EXTEND_MAX_BYTES  OUTPUT_RECORD_BYTES
 
 /* Completes the frame at offset begin, compressing it if it is large enough and

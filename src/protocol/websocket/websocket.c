@@ -94,9 +94,10 @@ on_login(struct stream *s, const struct ws_event *e)
         s->ending = ENDING_SILENT;
 }
 
-/* Sends a part of a batch. Each of its entries counts towards the connection's limits on pending
- * bytes and expected output like a request of its own. reply_batch() in send.c reverses the
- * addition to expected_bytes. */
+/* Sends one of the requests into which a client's batch was split. Each entry counts
+ * like a separate request towards the connection's limits on pending bytes and on the
+ * expected size of replies. reply_batch() in send.c subtracts the entries from
+ * expected_bytes again. */
 static void
 send_batch(struct stream *s, struct request *r)
 {
