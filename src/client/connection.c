@@ -59,6 +59,13 @@ is_control(const struct connection *l)
     return l->role->name == NULL;
 }
 
+/* Returns true if the connection uses the extended mode and batches. */
+static bool
+is_extended(const struct connection *l)
+{
+    return !is_control(l) && !l->client->options.is_copy;
+}
+
 /* --- Functions for the roles --- */
 
 void
@@ -81,13 +88,25 @@ connection_announce(struct connection *l)
     (void)pthread_cond_broadcast(&l->changed);
 }
 
-void
-connection_request(struct connection *l, struct slice request)
+static void
+send_request(struct connection *l, struct slice request, bool is_text)
 {
     l->sent_at_ms = now_monotonic_ms();
     if (l->pending++ == 0)
         l->reply_by_ms = l->sent_at_ms + l->client->options.answer_timeout_ms;
-    wsclient_send(l->ws, request, true);
+    wsclient_send(l->ws, request, is_text);
+}
+
+void
+connection_request(struct connection *l, struct slice request)
+{
+    send_request(l, request, true);
+}
+
+void
+connection_request_batch(struct connection *l, const struct bytes *batch)
+{
+    send_request(l, slice_of(batch->data, batch->size), false);
 }
 
 void
@@ -234,8 +253,10 @@ send_login(struct connection *l)
     json_put_string(&w, "clientlibrary",
                     l->client->has_flags ? "holdfastctl/" HOLDFAST_VERSION
                                          : "holdfast-c/" HOLDFAST_VERSION);
-    if (!is_control(l) && !l->client->options.is_copy)
+    if (is_extended(l)) {
         json_put_bool(&w, "extended", true);
+        json_put_bool(&w, "batch", true);
+    }
     if (l->role->put_login_cb != NULL)
         l->role->put_login_cb(l, &w);
     json_object_end(&w);
@@ -250,6 +271,8 @@ handle_login(struct connection *l, const struct fields *reply)
         l->role->handle_login_cb(l, reply);
     if (connection_read_refusal(reply, &l->reason) != 0)
         return false;
+    if (is_extended(l) && fields_find(reply, "batch", JSON_TRUE) == NULL)
+        return set_failure(l, "the server does not support batches");
     l->is_logged_in = true;
     l->is_adopted = false;
     l->has_tried = true;
@@ -283,6 +306,23 @@ handle_frame(struct connection *l, const struct fields *frame)
 }
 
 static bool
+handle_batch(struct connection *l, struct slice payload)
+{
+    struct client_batch batch;
+    if (!l->is_logged_in || !is_extended(l) || !client_batch_parse(payload, &batch))
+        return set_failure(l, "the server sent an unexpected binary message");
+    bool is_reply = batch.kind != CLIENT_BATCH_DELIVERIES;
+    if ((is_reply && l->pending == 0) || !l->role->handle_batch_cb(l, &batch))
+        return set_failure(l,
+                           "the server sent an invalid batch or a temporary failure");
+    l->pending -= is_reply;
+    if (is_reply)
+        end_outage(l);
+    l->reply_by_ms = now_monotonic_ms() + l->client->options.answer_timeout_ms;
+    return true;
+}
+
+static bool
 receive(struct connection *l)
 {
     for (int i = 0; i < FRAMES_PER_READ; i++) {
@@ -292,15 +332,16 @@ receive(struct connection *l)
             return true;
         client_unlock(l->client);
         enum status st = wsclient_receive(l->ws, &text);
-        bool is_json = st == ST_OK && fields_parse(&frame, text);
+        bool is_batch = st == ST_OK && wsclient_is_binary(l->ws);
+        bool is_json = st == ST_OK && !is_batch && fields_parse(&frame, text);
         client_lock(l->client);
         if (st == ST_AGAIN)
             return true;
         if (st != ST_OK)
             return set_failure(l, wsclient_close_text(wsclient_close_code(l->ws)));
-        if (!is_json)
+        if (!is_batch && !is_json)
             return set_failure(l, "the server sent a frame that is not a JSON object");
-        if (!handle_frame(l, &frame))
+        if (is_batch ? !handle_batch(l, text) : !handle_frame(l, &frame))
             return false;
     }
     connection_wake(l); /* More input may be in buffers that poll() does not report. */

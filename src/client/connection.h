@@ -17,6 +17,7 @@
 
 #include "base/limits.h"
 #include "base/topic_name.h"
+#include "client/batch.h"
 #include "client/client.h"
 #include "client/fields.h"
 
@@ -44,6 +45,8 @@ struct connection_role {
     void (*feed_cb)(struct connection *l);
     /* Handles a frame after the login. Returns false if the socket must be closed. */
     bool (*handle_frame_cb)(struct connection *l, const struct fields *frame);
+    /* Handles a batch like handle_frame_cb. NULL for a control connection. */
+    bool (*handle_batch_cb)(struct connection *l, struct client_batch *batch);
     /* Called when the socket has closed. Pending requests will receive no replies. */
     void (*lost_cb)(struct connection *l, uint16_t close_code);
     /* Called after a permanent error or a timeout. */
@@ -114,6 +117,8 @@ bool connection_await(struct connection *l, uint64_t deadline_ms);
 void connection_announce(struct connection *l);
 /* Queues a request. The server must reply within answer_timeout_ms. */
 void connection_request(struct connection *l, struct slice request);
+/* Queues a batch, which counts as one request. */
+void connection_request_batch(struct connection *l, const struct bytes *batch);
 /* Logs a line that begins with the name of the queue. It formats the arguments first,
  * and then releases the client's lock while the logger runs. */
 void

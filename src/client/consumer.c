@@ -453,15 +453,40 @@ tick_cb(struct connection *l, uint64_t now_ms)
 
 /* --- Messages and verdicts --- */
 
+static bool
+is_plain_ack(const struct unacked *x)
+{
+    return x != NULL && x->verdict == VERDICT_ACK && x->atomic_ack == NULL;
+}
+
+/* Sends a batch with the consecutive acks that start at x, which is the oldest SETTLED
+ * message. */
 static void
-send_verdict(struct holdfast_consumer *c, struct unacked *x)
+send_acks(struct holdfast_consumer *c, struct unacked *x)
+{
+    struct bytes batch = {0};
+    client_batch_begin(&batch, CLIENT_BATCH_ACKS);
+    for (size_t count = 1; x != NULL; count++) {
+        client_batch_put_ack(&batch, x->id);
+        client_batch_set_count(&batch, count);
+        unacked_set_move(&c->unacked_set, x, UNACKED_SENT);
+        struct unacked *next = unacked_set_first(&c->unacked_set, UNACKED_SETTLED);
+        x->ends_request = !is_plain_ack(next) || count == CLIENT_BATCH_MAX_ENTRIES;
+        x = x->ends_request ? NULL : next;
+    }
+    connection_request_batch(&c->connection, &batch);
+    bytes_fini(&batch);
+}
+
+static void
+send_nack(struct holdfast_consumer *c, struct unacked *x)
 {
     struct bytes text = {0};
     struct json_writer w;
     json_write_begin(&w, &text);
     json_object_begin(&w, NULL);
     json_put_string(&w, "id", x->id);
-    json_put_u64(&w, "ack", x->verdict == VERDICT_ACK);
+    json_put_u64(&w, "ack", 0);
     if (x->verdict == VERDICT_RETRY && x->details.has_delay)
         json_put_u64(&w, "retry", x->details.delay_secs);
     else if (x->verdict == VERDICT_RETRY)
@@ -470,11 +495,12 @@ send_verdict(struct holdfast_consumer *c, struct unacked *x)
         json_put_bool(&w, "requeue", true);
     else if (x->verdict == VERDICT_UNSEEN)
         json_put_bool(&w, "unseen", true);
-    if (x->verdict != VERDICT_ACK && x->details.reason[0] != '\0')
+    if (x->details.reason[0] != '\0')
         json_put_string(&w, "reason", x->details.reason);
     json_object_end(&w);
     connection_request(&c->connection, slice_of(text.data, text.size));
     bytes_fini(&text);
+    x->ends_request = true;
     unacked_set_move(&c->unacked_set, x, UNACKED_SENT);
 }
 
@@ -539,7 +565,12 @@ feed_cb(struct connection *l)
         send_capacity(c);
     while (c->unacked_set.count[UNACKED_SETTLED] > 0) {
         struct unacked *x = unacked_set_first(&c->unacked_set, UNACKED_SETTLED);
-        (x->atomic_ack != NULL ? send_atomic_ack : send_verdict)(c, x);
+        if (x->atomic_ack != NULL)
+            send_atomic_ack(c, x);
+        else if (x->verdict == VERDICT_ACK)
+            send_acks(c, x);
+        else
+            send_nack(c, x);
     }
     /* Messages can arrive until the server has confirmed the capacity of 0. They are
      * returned as unseen first, because a logout would increase the delivery counts of
@@ -549,10 +580,35 @@ feed_cb(struct connection *l)
         send_logout(c);
 }
 
+/* Stops the consumer if `error` is an unexpected result of a request. */
+static void
+check_result(struct holdfast_consumer *c, const struct holdfast_error *error)
+{
+    /* FAILURE_NO_MESSAGE is not an error here. It means that an earlier ack or other
+     * verdict for the message succeeded, or that the message was removed. */
+    if (error->code == 0 || error->code == FAILURE_NO_MESSAGE ||
+        error->code == FAILURE_NACK)
+        return;
+    c->error = *error;
+    c->stop_by_ms = MIN(c->stop_by_ms, now_monotonic_ms());
+    connection_log(&c->connection, HOLDFAST_ERROR,
+                   "the subscriber stops, because a request failed: %s", error->reason);
+}
+
+/* Applies a result to the oldest verdict in state SENT, which must exist. Returns true if
+ * that verdict was the last one of its request. */
+static bool
+finish_oldest(struct holdfast_consumer *c, int code)
+{
+    bool ends_request = unacked_set_first(&c->unacked_set, UNACKED_SENT)->ends_request;
+    unacked_set_handle_reply(&c->unacked_set, code);
+    return ends_request;
+}
+
 static bool
 handle_reply(struct holdfast_consumer *c, const struct fields *reply)
 {
-    struct holdfast_error error;
+    struct holdfast_error error = {.code = 0};
     const struct slice *context = fields_find(reply, "context", JSON_STRING);
     int code = connection_read_refusal(reply, &error);
     if (context != NULL && slice_equal(*context, slice_from_text("logout"))) {
@@ -573,30 +629,61 @@ handle_reply(struct holdfast_consumer *c, const struct fields *reply)
         c->capacity_requests--;
         c->is_catching_up = false;
     } else {
-        unacked_set_handle_reply(&c->unacked_set, code);
+        while (!finish_oldest(c, code))
+            ; /* The failure of a whole batch applies to each of its acks. */
         c->busy_ms = now_monotonic_ms();
     }
-    /* FAILURE_NO_MESSAGE is not an error here. It means that an earlier ack or other
-     * verdict for the message succeeded, or that the message was removed. */
-    if (code != 0 && code != FAILURE_NO_MESSAGE && code != FAILURE_NACK) {
-        c->error = error;
-        c->stop_by_ms = MIN(c->stop_by_ms, now_monotonic_ms());
-        connection_log(&c->connection, HOLDFAST_ERROR,
-                       "the subscriber stops, because a request failed: %s",
-                       error.reason);
-    }
+    check_result(c, &error);
     return true;
 }
 
 static bool
-handle_delivery(struct holdfast_consumer *c, const struct fields *frame)
+handle_ack_results(struct holdfast_consumer *c, struct client_batch *batch)
 {
+    if (!is_plain_ack(unacked_set_first(&c->unacked_set, UNACKED_SENT)))
+        return false;
+    c->busy_ms = now_monotonic_ms();
+    for (size_t left = batch->count; left > 0; left--) {
+        struct holdfast_error error;
+        int code = read_u16(&batch->entries);
+        if (batch->entries.bad || connection_is_retryable(code))
+            return false;
+        bool ends_request = finish_oldest(c, code);
+        if (code != 0) {
+            (void)client_fail(&error, code, "the server rejected an ack");
+            check_result(c, &error);
+        }
+        if (ends_request)
+            return left == 1;
+    }
+    return false; /* The reply has fewer entries than the request. */
+}
+
+static bool
+handle_deliveries(struct holdfast_consumer *c, struct client_batch *batch)
+{
+    uint64_t now = now_monotonic_ms();
     c->has_received = true;
-    if (is_copy(c) && is_finishing(c))
+    for (size_t left = batch->count; left > 0; left--) {
+        struct client_batch_delivery d;
+        if (!client_batch_read_delivery(&batch->entries, &d))
+            return false;
+        unacked_set_add(&c->unacked_set, d.id, d.deliveries, d.entry, now);
+    }
+    return c->unacked_set.count[UNACKED_WAITING] <= 2 * LIMIT_CAPACITY;
+}
+
+/* Handles a JSON delivery, which only copy mode (broadcast without storage) has. */
+static bool
+handle_copy(struct holdfast_consumer *c, const struct fields *frame)
+{
+    if (!is_copy(c))
+        return false;
+    c->has_received = true;
+    if (is_finishing(c))
         return true;
-    unacked_set_add(&c->unacked_set, frame, now_monotonic_ms());
-    if (is_copy(c))
-        limit_copy_input(c);
+    unacked_set_add(&c->unacked_set, "", 1, frame->text, now_monotonic_ms());
+    limit_copy_input(c);
     return c->unacked_set.count[UNACKED_WAITING] <= 2 * LIMIT_CAPACITY;
 }
 
@@ -632,9 +719,23 @@ handle_frame_cb(struct connection *l, const struct fields *frame)
     if (fields_find(frame, "status", JSON_STRING) != NULL)
         is_valid = handle_reply(c, frame);
     else if (fields_find(frame, "body", JSON_STRING) != NULL)
-        is_valid = handle_delivery(c, frame);
+        is_valid = handle_copy(c, frame);
     else
         handle_revocation(c, frame);
+    if (c->unacked_set.count[UNACKED_WAITING] > 0)
+        (void)pthread_cond_signal(&c->work);
+    return is_valid;
+}
+
+static bool
+handle_batch_cb(struct connection *l, struct client_batch *batch)
+{
+    struct holdfast_consumer *c = consumer_of(l);
+    bool is_valid = false;
+    if (batch->kind == CLIENT_BATCH_DELIVERIES)
+        is_valid = handle_deliveries(c, batch);
+    else if (batch->kind == CLIENT_BATCH_ACK_RESULTS)
+        is_valid = handle_ack_results(c, batch);
     if (c->unacked_set.count[UNACKED_WAITING] > 0)
         (void)pthread_cond_signal(&c->work);
     return is_valid;
@@ -648,6 +749,7 @@ const struct connection_role CONSUMER_ROLE = {
     .handle_login_cb = handle_login_cb,
     .feed_cb = feed_cb,
     .handle_frame_cb = handle_frame_cb,
+    .handle_batch_cb = handle_batch_cb,
     .lost_cb = lost_cb,
     .fail_cb = fail_cb,
 };

@@ -6,6 +6,8 @@
 #include "base/mem.h"
 #include "base/now.h"
 #include "base/text.h"
+#include "client/batch.h"
+#include "client/fields.h"
 #include "client/message.h"
 
 #include <stdio.h>
@@ -22,9 +24,9 @@ client_delivery_new(struct holdfast *client, const char *queue, struct unacked *
     (void)snprintf(d->queue, sizeof d->queue, "%s", queue != NULL ? queue : "");
     memcpy(d->id, x->id, sizeof d->id);
     d->verdict = HOLDFAST_KEEP;
-    d->frame = x->frame;
+    d->encoded = x->encoded;
     d->unacked = x;
-    x->frame = NULL;
+    x->encoded = (struct bytes){0};
     x->delivery = d;
     return d;
 }
@@ -41,7 +43,17 @@ store_text(struct client_delivery *d, const struct slice *raw)
     return (const char *)d->texts.data + begin;
 }
 
-/* Decodes the body into d->texts, which must still be empty. */
+/* Copies a string into d->texts and returns the copy. */
+static const char *
+store_slice(struct client_delivery *d, struct slice text)
+{
+    size_t begin = d->texts.size;
+    bytes_put_slice(&d->texts, text);
+    bytes_put_u8(&d->texts, 0);
+    return (const char *)d->texts.data + begin;
+}
+
+/* Decodes the body of a JSON frame into d->texts, which must still be empty. */
 static bool
 store_body(struct client_delivery *d, struct slice raw)
 {
@@ -89,31 +101,91 @@ store_attributes(struct client_delivery *d, struct slice object)
     m->is_json = is_json_type(holdfast_get_attribute(m, MESSAGE_CONTENT_TYPE));
 }
 
+/* Decodes the body of a JSON frame, which is the form of a delivery in copy mode.
+ * Returns the members of the frame in ret_fields. */
+static bool
+decode_frame(struct client_delivery *d, struct fields *ret_fields)
+{
+    struct holdfast_message *m = &d->message;
+    struct slice text = slice_of(d->encoded.data, d->encoded.size);
+    bytes_put_slice(&d->frame, text);
+    if (!fields_parse(ret_fields, text))
+        return false;
+    const struct slice *body = fields_find(ret_fields, "body", JSON_STRING);
+    m->is_binary = fields_number(ret_fields, "type") == MESSAGE_TYPE_BINARY;
+    m->deliveries = 1;
+    m->received_at_secs = fields_number(ret_fields, "recdat");
+    return body != NULL && store_body(d, *body);
+}
+
+/* Writes the JSON frame that is equivalent to an entry of a batch into d->frame. */
+static void
+write_frame(struct client_delivery *d,
+            const struct client_batch_delivery *entry,
+            const struct fields *other)
+{
+    const struct holdfast_message *m = &d->message;
+    struct json_writer w;
+    json_write_begin(&w, &d->frame);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "id", m->id);
+    if (m->key != NULL)
+        json_put_string(&w, "publisherkey", m->key);
+    if (!m->is_binary)
+        json_put_u64(&w, "type", MESSAGE_TYPE_TEXT);
+    message_put_body(&w, entry->body, m->is_binary);
+    json_put_u64(&w, "recdat", m->received_at_secs);
+    json_put_u64(&w, "deliveries", m->deliveries);
+    if (other->count == 0) {
+        json_object_end(&w);
+        return;
+    }
+    /* Append the other members and their closing brace. */
+    bytes_put_u8(&d->frame, ',');
+    bytes_put(&d->frame, other->text.data + 1, other->text.size - 1);
+}
+
+/* Decodes the fixed fields of an entry of a delivery batch. Returns the entry's other
+ * fields in ret_fields. */
+static bool
+decode_entry(struct client_delivery *d, struct fields *ret_fields)
+{
+    struct holdfast_message *m = &d->message;
+    struct reader r = reader_of(slice_of(d->encoded.data, d->encoded.size));
+    struct client_batch_delivery entry;
+    ret_fields->count = 0;
+    if (!client_batch_read_delivery(&r, &entry) || !utf8_is_valid(entry.key) ||
+        (entry.other_fields.size > 0 && !fields_parse(ret_fields, entry.other_fields)))
+        return false;
+    m->is_binary = entry.is_binary || !utf8_is_valid(entry.body);
+    m->body = store_slice(d, entry.body);
+    m->size = entry.body.size;
+    m->key = entry.key.size > 0 ? store_slice(d, entry.key) : NULL;
+    m->deliveries = entry.deliveries;
+    m->received_at_secs = entry.received_ms / 1000;
+    write_frame(d, &entry, ret_fields);
+    return true;
+}
+
 static bool
 decode(struct client_delivery *d)
 {
     struct holdfast_message *m = &d->message;
     struct fields f;
-    m->frame = d->frame;
     m->queue = d->queue[0] != '\0' ? d->queue : NULL;
     m->id = d->id[0] != '\0' ? d->id : NULL;
-    if (!fields_parse(&f, slice_from_text(d->frame)))
+    /* Reserve enough that the buffer never moves. The decoded strings with their NULs
+     * are shorter than the encoded message. */
+    bytes_reserve(&d->texts, d->encoded.size);
+    if (d->client->options.is_copy ? !decode_frame(d, &f) : !decode_entry(d, &f))
         return false;
-    /* Reserve enough that the buffer never moves. Each decoded string with its NUL is
-     * shorter than its quoted form. */
-    bytes_reserve(&d->texts, f.text.size);
-    const struct slice *body = fields_find(&f, "body", JSON_STRING);
+    bytes_put_u8(&d->frame, 0);
+    m->frame = (const char *)d->frame.data;
     const struct slice *attributes = fields_find(&f, "attributes", JSON_OBJECT);
-    m->is_binary = fields_number(&f, "type") == MESSAGE_TYPE_BINARY;
-    if (body == NULL || !store_body(d, *body))
-        return false;
     if (attributes != NULL)
         store_attributes(d, *attributes);
-    m->key = store_text(d, fields_find(&f, "publisherkey", JSON_STRING));
     m->kind = store_text(d, fields_find(&f, "kind", JSON_STRING));
     m->subject = store_text(d, fields_find(&f, "topic", JSON_STRING));
-    m->deliveries = (uint32_t)MAX(fields_number(&f, "deliveries"), 1);
-    m->received_at_secs = fields_number(&f, "recdat");
     m->sequence_number = fields_number(&f, "sequence_number");
     m->accepted_at_ms = fields_number(&f, "accepted_at");
     m->is_replayed = fields_find(&f, "replayed", JSON_TRUE) != NULL;
@@ -175,7 +247,8 @@ client_delivery_finish(struct client_delivery *d)
     bytes_fini(&d->texts);
     bytes_fini(&d->attributes);
     bytes_fini(&d->outputs);
-    mem_free(d->frame);
+    bytes_fini(&d->encoded);
+    bytes_fini(&d->frame);
     mem_free(d);
 }
 

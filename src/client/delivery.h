@@ -25,7 +25,8 @@ struct client_delivery {
     /* The thread that is processing the message uses these fields without the lock. */
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
     char id[HOLDFAST_ID_SIZE];
-    char *frame;
+    struct bytes encoded;    /* From unacked->encoded. */
+    struct bytes frame;      /* The text of message.frame. */
     struct bytes texts;      /* The strings that `message` points to. */
     struct bytes attributes; /* An array of struct holdfast_attribute. */
     struct holdfast_span span;
@@ -59,11 +60,11 @@ delivery_of_message(const struct holdfast_message *message)
     return CONTAINER_OF(message, struct client_delivery, message);
 }
 
-/* Creates the delivery for the received message x, and takes ownership of x->frame.
+/* Creates the delivery for the received message x, and takes ownership of x->encoded.
  * queue may be NULL. Requires the lock. */
 struct client_delivery *
 client_delivery_new(struct holdfast *client, const char *queue, struct unacked *x);
-/* Decodes d->frame into d->message and begins the tracing span. Returns false if the
+/* Decodes d->encoded into d->message and begins the tracing span. Returns false if the
  * body is invalid. Call it without the lock. */
 bool client_delivery_begin(struct client_delivery *d) MUST_USE;
 /* Logs the handler's failure, if any, ends the tracing span and frees the delivery. No

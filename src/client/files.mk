@@ -2,6 +2,7 @@
 # are the transport layer. holdfastctl links libclient.a, which also exposes that layer.
 noinst_LIBRARIES += src/client/libclient.a
 src_client_libclient_a_SOURCES = \
+	src/client/batch.c src/client/batch.h \
 	src/client/client.c src/client/client.h \
 	src/client/connect.c src/client/connect.h \
 	src/client/consumer.c src/client/consumer.h \
@@ -24,7 +25,7 @@ src_client_libclient_a_SOURCES = \
 noinst_LIBRARIES += src/client/libpic.a
 src_client_libpic_a_SOURCES = $(src_client_libclient_a_SOURCES) src/client/memory.c \
 	src/base/bytes.c src/base/json_number.c src/base/json_walk.c src/base/json_write.c \
-	src/base/now.c src/base/text.c src/base/tree.c
+	src/base/now.c src/base/text.c src/base/tree.c src/base/uuid.c
 src_client_libpic_a_CFLAGS = $(AM_CFLAGS) -fPIC -fno-lto -fno-semantic-interposition
 
 src/client/libholdfast.o: src/client/libpic.a

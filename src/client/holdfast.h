@@ -319,7 +319,7 @@ struct holdfast_message {
     uint64_t accepted_at_ms;
     bool is_replayed;
 
-    const char *frame; /* The complete JSON frame as the server sent it. */
+    const char *frame; /* The message as a JSON frame of holdfast-protocol(7). */
 };
 
 enum holdfast_verdict {

@@ -5,11 +5,27 @@
 #include "base/text.h"
 #include "client/client.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
-#define MESSAGE_MAX_BYTES (1u << 20) /* The highest value of max-message-bytes. */
+#define MESSAGE_MAX_BYTES  (1u << 20) /* The highest value of max-message-bytes. */
+#define LABEL_MAX_BYTES    1024 /* This exceeds the server's limit for every label. */
+#define ENTRY_HEADER_BYTES 6    /* The flags and the size of the body. */
+
+/* The flags of an entry in a publish batch. The fields follow in this order. */
+enum entry_flag {
+    ENTRY_BINARY = 0x001,
+    ENTRY_SEQUENCE = 0x002,
+    ENTRY_DURABILITY = 0x004,
+    ENTRY_PRIORITY = 0x008,
+    ENTRY_DELAY = 0x010,
+    ENTRY_TTL = 0x020,
+    ENTRY_KEY = 0x040,
+    ENTRY_DEDUP_ID = 0x080,
+    ENTRY_KIND = 0x100,
+    ENTRY_SUBJECT = 0x200,
+    ENTRY_ATTRIBUTES = 0x400,
+};
 
 struct slice
 message_body(const struct holdfast_publication *m)
@@ -68,8 +84,8 @@ put_string(struct json_writer *w, const char *key, const char *value)
         json_put_string(w, key, value);
 }
 
-static void
-put_body(struct json_writer *w, struct slice body, bool is_binary)
+void
+message_put_body(struct json_writer *w, struct slice body, bool is_binary)
 {
     struct bytes encoded = {0};
     if (is_binary)
@@ -82,10 +98,19 @@ put_body(struct json_writer *w, struct slice body, bool is_binary)
     bytes_fini(&encoded);
 }
 
-/* Writes the attributes. If the library and the application set the same attribute, the
- * library's value is used. */
+static bool
+has_attributes(const struct holdfast_publication *m)
+{
+    return m->attribute_count > 0 || m->traceparent != NULL || m->tracestate != NULL ||
+           m->json != NULL;
+}
+
+/* Writes the attributes as an object. If the library and the application set the same
+ * attribute, the library's value is used. */
 static void
-put_attributes(struct json_writer *w, const struct holdfast_publication *m)
+put_attributes(struct json_writer *w,
+               const char *key,
+               const struct holdfast_publication *m)
 {
     const struct holdfast_attribute own[] = {
         {MESSAGE_TRACEPARENT, m->traceparent},
@@ -93,12 +118,7 @@ put_attributes(struct json_writer *w, const struct holdfast_publication *m)
         {MESSAGE_CONTENT_TYPE, m->json != NULL ? MESSAGE_JSON : NULL},
     };
     const size_t own_count = sizeof own / sizeof own[0];
-    bool has_any = m->attribute_count > 0;
-    for (size_t j = 0; j < own_count; j++)
-        has_any |= own[j].value != NULL;
-    if (!has_any)
-        return;
-    json_object_begin(w, "attributes");
+    json_object_begin(w, key);
     for (size_t i = 0; i < m->attribute_count; i++) {
         const struct holdfast_attribute *a = &m->attributes[i];
         bool is_replaced = false;
@@ -115,7 +135,7 @@ put_attributes(struct json_writer *w, const struct holdfast_publication *m)
 void
 message_put(struct json_writer *w, const struct holdfast_publication *m)
 {
-    put_body(w, message_body(m), m->is_binary);
+    message_put_body(w, message_body(m), m->is_binary);
     put_number_or_zero(w, "durability", m->durability);
     put_number_or_zero(w, "delay", m->delay_secs);
     put_number(w, "ttl", m->ttl_secs);
@@ -125,15 +145,13 @@ message_put(struct json_writer *w, const struct holdfast_publication *m)
         json_put_string(w, "dedupid", m->dedupid);
     put_string(w, "kind", m->kind);
     put_string(w, "topic", m->subject);
-    put_attributes(w, m);
+    if (has_attributes(m))
+        put_attributes(w, "attributes", m);
 }
 
-int
-message_make_request(const struct holdfast_publication *m,
-                     struct bytes *out,
-                     struct holdfast_error *error)
+static int
+check(const struct holdfast_publication *m, struct holdfast_error *error)
 {
-    struct json_writer w;
     const char *fault = find_fault(m);
     if (fault != NULL)
         return client_fail(error, HOLDFAST_INVALID, "%s", fault);
@@ -145,6 +163,18 @@ message_make_request(const struct holdfast_publication *m,
             error, HOLDFAST_TOO_LARGE,
             "the message has %zu bytes, but no queue accepts more than %u", size,
             MESSAGE_MAX_BYTES);
+    return 0;
+}
+
+int
+message_make_request(const struct holdfast_publication *m,
+                     struct bytes *out,
+                     struct holdfast_error *error)
+{
+    struct json_writer w;
+    int code = check(m, error);
+    if (code != 0)
+        return code;
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
     message_put(&w, m);
@@ -161,13 +191,89 @@ message_add_destination(struct bytes *request, const char *to)
     json_object_end(&w);
 }
 
-void
-message_add_sequence(struct bytes *request, uint64_t seq, uint64_t replied_seq)
+/* --- Entries of a publish batch --- */
+
+static void
+set_flag(struct bytes *entry, enum entry_flag flag)
 {
-    char members[80];
-    (void)snprintf(members, sizeof members,
-                   ",\"producerseq\":%" PRIu64 ",\"producerack\":%" PRIu64 "}", seq,
-                   replied_seq);
-    request->size--; /* Remove the closing brace. */
-    bytes_put_text(request, members);
+    put_u16(entry->data, (uint16_t)(get_u16(entry->data) | flag));
+}
+
+/* Appends a number of `size` bytes, unless `value` is 0, which selects the default. A
+ * value that does not fit becomes the maximum, which the server rejects with the failure
+ * code of the field. */
+static void
+put_entry_number(struct bytes *entry, enum entry_flag flag, size_t size, int64_t value)
+{
+    uint8_t encoded[4];
+    int64_t max = size == 1 ? UINT8_MAX : UINT32_MAX;
+    if (value == 0)
+        return;
+    if (value == HOLDFAST_ZERO)
+        value = 0;
+    put_u32(encoded, (uint32_t)(value < 0 ? max : MIN(value, max)));
+    set_flag(entry, flag);
+    bytes_put(entry, encoded, size);
+}
+
+/* Appends a string, unless it is NULL. A very long string is truncated, and the server
+ * still rejects it with the failure code of the field. */
+static void
+put_entry_label(struct bytes *entry, enum entry_flag flag, const char *text)
+{
+    if (text == NULL)
+        return;
+    size_t size = strnlen(text, LABEL_MAX_BYTES);
+    set_flag(entry, flag);
+    bytes_put_u16(entry, (uint16_t)size);
+    bytes_put(entry, text, size);
+}
+
+static void
+put_entry_attributes(struct bytes *entry, const struct holdfast_publication *m)
+{
+    struct bytes text = {0};
+    struct json_writer w;
+    json_write_begin(&w, &text);
+    put_attributes(&w, NULL, m);
+    set_flag(entry, ENTRY_ATTRIBUTES);
+    bytes_put_block(entry, slice_of(text.data, text.size));
+    bytes_fini(&text);
+}
+
+int
+message_make_entry(const struct holdfast_publication *m,
+                   struct bytes *out,
+                   struct holdfast_error *error)
+{
+    int code = check(m, error);
+    if (code != 0)
+        return code;
+    struct slice body = message_body(m);
+    bytes_reserve(out, ENTRY_HEADER_BYTES + sizeof(uint64_t) + body.size);
+    bytes_put_u16(out, m->is_binary ? ENTRY_BINARY : 0);
+    bytes_put_u32(out, (uint32_t)body.size);
+    if (m->durability != HOLDFAST_ZERO) {
+        set_flag(out, ENTRY_SEQUENCE);
+        bytes_put_u64(out, 0);
+    }
+    put_entry_number(out, ENTRY_DURABILITY, 1, m->durability);
+    put_entry_number(out, ENTRY_PRIORITY, 1, m->priority);
+    put_entry_number(out, ENTRY_DELAY, 4, m->delay_secs);
+    put_entry_number(out, ENTRY_TTL, 4, m->ttl_secs);
+    put_entry_label(out, ENTRY_KEY, m->key);
+    if (m->dedupid != NULL && m->dedupid[0] != '\0')
+        put_entry_label(out, ENTRY_DEDUP_ID, m->dedupid);
+    put_entry_label(out, ENTRY_KIND, m->kind);
+    put_entry_label(out, ENTRY_SUBJECT, m->subject);
+    if (has_attributes(m))
+        put_entry_attributes(out, m);
+    bytes_put_slice(out, body);
+    return 0;
+}
+
+void
+message_set_sequence(struct bytes *entry, uint64_t seq)
+{
+    put_u64(entry->data + ENTRY_HEADER_BYTES, seq);
 }

@@ -5,7 +5,8 @@
 #include "base/json.h"
 #include "client/holdfast.h"
 
-/* A frame has this value in its JSON member "type" if its body is base64. */
+/* The values of a message's "type". A JSON frame has a binary body in base64. */
+#define MESSAGE_TYPE_TEXT   1
 #define MESSAGE_TYPE_BINARY 2
 
 /* The attributes that the library sets and interprets. */
@@ -17,9 +18,11 @@
 
 /* Returns the body of m, from whichever field is set. */
 struct slice message_body(const struct holdfast_publication *m);
+/* Writes the members "body" and, for a binary body, "type". */
+void message_put_body(struct json_writer *w, struct slice body, bool is_binary);
 /* Writes the members of a publish request. */
 void message_put(struct json_writer *w, const struct holdfast_publication *m);
-/* Encodes a complete publish request into out. Rejects only messages that cannot be
+/* Encodes a complete JSON publish request into out. Rejects only messages that cannot be
  * sent at all, and leaves further validation to the server. Returns 0,
  * HOLDFAST_INVALID or HOLDFAST_TOO_LARGE. */
 int message_make_request(const struct holdfast_publication *m,
@@ -28,9 +31,13 @@ int message_make_request(const struct holdfast_publication *m,
 /* Adds the JSON member "to", which names the destination of a message in an "ack and publish"
  * request, to an encoded publish request. `to` must be valid UTF-8. */
 void message_add_destination(struct bytes *request, const char *to);
-/* Adds two JSON members to an encoded publish request. "producerseq" is the sequence
- * number seq. "producerack" is replied_seq, the sequence number up to which the client
- * has received all replies. */
-void message_add_sequence(struct bytes *request, uint64_t seq, uint64_t replied_seq);
+/* Encodes an entry of a publish batch into out, which must be empty. Fails like
+ * message_make_request(). Unless m has durability 0, the caller must then call
+ * message_set_sequence(). */
+int message_make_entry(const struct holdfast_publication *m,
+                       struct bytes *out,
+                       struct holdfast_error *error);
+/* Stores the producer's sequence number in an entry from message_make_entry(). */
+void message_set_sequence(struct bytes *entry, uint64_t seq);
 
 #endif

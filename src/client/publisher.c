@@ -1,7 +1,11 @@
 /* Implements publishing with confirmations and retries.
  *
  * A publish waits in `unsent` and then in `sent`. Each reply belongs to the first
- * publish in `sent`. If the connection is lost, all of `sent` moves to the front of
+ * publishes in `sent`. The connection's thread sends all unsent publishes in batches
+ * whenever it runs, so a single publish waits for nothing. Copy mode (broadcast without
+ * storage) has no batches, and uses one JSON request for each publish.
+ *
+ * If the connection is lost, all of `sent` moves to the front of
  * `unsent`, which preserves the order. The producer id and the sequence numbers let the
  * server recognize a publish that it has already stored.
  *
@@ -22,14 +26,13 @@
 #include <sys/param.h>
 
 #define PENDING_MAX_BYTES (64u << 20)
-/* One feed_cb() call stops sending publishes after this many bytes. */
-#define FEED_BYTES        (64u << 10)
 
 struct publish {
     struct list_node node;
-    struct bytes request;
-    uint64_t seq; /* The sequence number, or 0 if the message is not durable. */
+    struct bytes request; /* An entry of a batch, or a JSON request in copy mode. */
+    uint64_t seq;         /* The sequence number, or 0 if the message is not durable. */
     bool was_sent;
+    bool ends_request; /* In `sent`: no later publish belongs to the same request. */
     uint64_t deadline_ms;
     /* NULL if the publish timed out in `sent` and only waits for its reply. */
     holdfast_confirm_cb *confirm_cb;
@@ -236,55 +239,121 @@ handle_login_cb(struct connection *l, const struct fields *reply)
     }
 }
 
+/* Returns the next publish to send, or NULL if there is none or too many are in flight. */
+static struct publish *
+next_unsent(struct publisher *p)
+{
+    if (list_is_empty(&p->unsent) || p->sent_count == LIMIT_PRODUCER_WINDOW)
+        return NULL;
+    return publish_of(list_first(&p->unsent));
+}
+
+static void
+mark_sent(struct publisher *p, struct publish *x)
+{
+    x->was_sent = true;
+    x->ends_request = true;
+    p->sent_count++;
+    list_remove(&x->node);
+    list_push_back(&p->sent, &x->node);
+}
+
+/* Sends a batch that starts with x, which is the first unsent publish. */
+static void
+send_batch(struct publisher *p, struct publish *x)
+{
+    struct bytes batch = {0};
+    client_batch_begin(&batch, CLIENT_BATCH_PUBLISHES);
+    bytes_put_u64(&batch, p->replied_seq);
+    for (size_t count = 1; x != NULL; count++) {
+        mark_sent(p, x);
+        bytes_put(&batch, x->request.data, x->request.size);
+        client_batch_set_count(&batch, count);
+        struct publish *next = next_unsent(p);
+        /* A publish that is larger than a normal batch needs a batch of its own. */
+        x->ends_request = next == NULL || count == CLIENT_BATCH_MAX_ENTRIES ||
+                          batch.size >= CLIENT_BATCH_BYTES ||
+                          next->request.size > CLIENT_BATCH_BYTES;
+        x = x->ends_request ? NULL : next;
+    }
+    connection_request_batch(&p->connection, &batch);
+    bytes_fini(&batch);
+}
+
+/* Sends about CLIENT_BATCH_BYTES of publishes, so that the thread also reads often. */
 static void
 feed_cb(struct connection *l)
 {
     struct publisher *p = publisher_of(l);
-    for (size_t fed_bytes = 0; !list_is_empty(&p->unsent);) {
-        struct publish *x = publish_of(list_first(&p->unsent));
-        if (p->sent_count == LIMIT_PRODUCER_WINDOW)
-            return;
-        if (fed_bytes >= FEED_BYTES) {
-            connection_wake(l);
-            return;
+    struct publish *x = next_unsent(p);
+    if (l->client->options.is_copy) {
+        for (size_t fed = 0; x != NULL && fed < CLIENT_BATCH_BYTES;
+             x = next_unsent(p)) {
+            mark_sent(p, x);
+            connection_request(l, slice_of(x->request.data, x->request.size));
+            fed += x->request.size;
         }
-        x->was_sent = true;
-        p->sent_count++;
-        list_remove(&x->node);
-        list_push_back(&p->sent, &x->node);
-        connection_request(l, slice_of(x->request.data, x->request.size));
-        fed_bytes += x->request.size;
+    } else if (x != NULL) {
+        send_batch(p, x);
     }
+    if (next_unsent(p) != NULL)
+        connection_wake(l);
 }
 
-/* Handles a reply. A rejected publish is never retried, because later publishes have
- * already overtaken it. */
+/* Reports the outcome of the oldest publish in `sent`, which has failed if error->code
+ * is not 0. Returns true if that publish was the last one of its request. A rejected
+ * publish is never retried, because later publishes have already overtaken it. */
 static bool
-handle_frame_cb(struct connection *l, const struct fields *frame)
+finish_oldest(struct publisher *p,
+              const struct holdfast_publish_result *result,
+              const struct holdfast_error *error)
 {
-    struct publisher *p = publisher_of(l);
-    struct holdfast_error error;
-    if (fields_find(frame, "status", JSON_STRING) == NULL)
-        return true; /* Ignore unknown frames from newer servers. */
     /* `sent` is not empty here, because connection.c rejects a reply if no request is
      * pending. */
     struct publish *x = publish_of(list_first(&p->sent));
-    struct holdfast_publish_result result = {
-        .subscribers = (uint32_t)fields_number(frame, "subscribers")};
-    int code = connection_read_refusal(frame, &error);
-    if (code == FAILURE_OUTCOME_FORGOTTEN)
+    bool ends_request = x->ends_request;
+    if (error->code == FAILURE_OUTCOME_FORGOTTEN)
         report_uncertain(p, x);
-    else if (code != 0)
-        report(p, x, NULL, &error);
-    else if (l->client->options.is_copy ||
-             fields_copy(frame, "id", result.id, sizeof result.id))
-        report(p, x, &result, NULL);
+    else if (error->code != 0)
+        report(p, x, NULL, error);
     else
-        return false;
+        report(p, x, result, NULL);
     p->replied_seq = MAX(p->replied_seq, x->seq);
     p->sent_count--;
     forget(p, x);
+    return ends_request;
+}
+
+/* Handles a JSON reply, which is a reply in copy mode or the failure of a whole batch. */
+static bool
+handle_frame_cb(struct connection *l, const struct fields *frame)
+{
+    struct holdfast_error error = {.code = 0};
+    if (fields_find(frame, "status", JSON_STRING) == NULL)
+        return true; /* Ignore unknown frames from newer servers. */
+    const struct holdfast_publish_result result = {
+        .subscribers = (uint32_t)fields_number(frame, "subscribers")};
+    if (connection_read_refusal(frame, &error) == 0 && !l->client->options.is_copy)
+        return false;
+    while (!finish_oldest(publisher_of(l), &result, &error))
+        ; /* Bounded by the entries of a batch. */
     return true;
+}
+
+static bool
+handle_batch_cb(struct connection *l, struct client_batch *batch)
+{
+    struct holdfast_publish_result result = {.subscribers = 0};
+    struct holdfast_error error;
+    if (batch->kind != CLIENT_BATCH_CONFIRMS)
+        return false;
+    for (size_t left = batch->count; left > 0; left--) {
+        if (!client_batch_read_confirm(&batch->entries, &result, &error))
+            return false;
+        if (finish_oldest(publisher_of(l), &result, &error))
+            return left == 1;
+    }
+    return false; /* The reply has fewer entries than the request. */
 }
 
 static void
@@ -383,6 +452,7 @@ find_or_start(struct holdfast *client,
         .handle_login_cb = handle_login_cb,
         .feed_cb = feed_cb,
         .handle_frame_cb = handle_frame_cb,
+        .handle_batch_cb = handle_batch_cb,
         .lost_cb = lost_cb,
         .fail_cb = fail_cb,
     };
@@ -463,7 +533,7 @@ append(struct publisher *p,
         return client_fail(error, HOLDFAST_CLOSED, "the client was closed");
     if (is_durable) {
         x->seq = ++p->last_seq;
-        message_add_sequence(&x->request, x->seq, p->replied_seq);
+        message_set_sequence(&x->request, x->seq);
     }
     list_push_back(&p->unsent, &x->node);
     p->count++;
@@ -498,7 +568,8 @@ encode(const struct publisher *p,
         x->span.traceparent = NULL;
     if (x->span.tracestate == message->tracestate)
         x->span.tracestate = NULL;
-    return message_make_request(&m, &x->request, error);
+    return o->is_copy ? message_make_request(&m, &x->request, error)
+                      : message_make_entry(&m, &x->request, error);
 }
 
 /* Implements holdfast_publish_async() for a known publisher. error must not be NULL. */

@@ -6,6 +6,7 @@
 #include "rpc/error.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 
 static int
@@ -27,19 +28,6 @@ unacked_set_find(const struct unacked_set *h, const char *id)
     return node != NULL ? CONTAINER_OF(node, struct unacked, by_id) : NULL;
 }
 
-static struct unacked *
-unacked_new(const struct fields *frame, uint64_t now_ms)
-{
-    struct unacked *x = mem_calloc(1, sizeof *x);
-    uint64_t deliveries = fields_number(frame, "deliveries");
-    x->frame =
-        memcpy(mem_calloc(1, frame->text.size + 1), frame->text.data, frame->text.size);
-    x->arrived_ms = now_ms;
-    x->deliveries = deliveries != 0 ? deliveries : 1;
-    (void)fields_copy(frame, "id", x->id, sizeof x->id);
-    return x;
-}
-
 static void
 put_atomic_ack(struct unacked *x)
 {
@@ -56,7 +44,7 @@ unacked_free(struct unacked *x)
     if (x == NULL)
         return;
     put_atomic_ack(x);
-    mem_free(x->frame);
+    bytes_fini(&x->encoded);
     mem_free(x);
 }
 
@@ -151,9 +139,17 @@ is_next_attempt(const struct unacked *known, const struct unacked *x)
 }
 
 void
-unacked_set_add(struct unacked_set *h, const struct fields *frame, uint64_t now_ms)
+unacked_set_add(struct unacked_set *h,
+                const char *id,
+                uint64_t deliveries,
+                struct slice encoded,
+                uint64_t now_ms)
 {
-    struct unacked *x = unacked_new(frame, now_ms);
+    struct unacked *x = mem_calloc(1, sizeof *x);
+    (void)snprintf(x->id, sizeof x->id, "%s", id);
+    x->deliveries = deliveries;
+    x->arrived_ms = now_ms;
+    bytes_put_slice(&x->encoded, encoded);
     struct unacked *known = unacked_set_find(h, x->id);
     if (known == NULL) {
         insert(h, x);

@@ -9,10 +9,10 @@
 #ifndef HF_CLIENT_UNACKED_H
 #define HF_CLIENT_UNACKED_H
 
+#include "base/bytes.h"
 #include "base/limits.h"
 #include "base/list.h"
 #include "base/tree.h"
-#include "client/fields.h"
 #include "client/holdfast.h"
 
 struct client_delivery;
@@ -57,14 +57,16 @@ struct unacked {
     struct tree_node by_id;
     enum unacked_state state;
     char id[HOLDFAST_ID_SIZE];
-    /* The JSON text that the server sent. client_delivery_new() takes ownership of it
-     * and sets this field to NULL. */
-    char *frame;
+    /* The entry of a delivery batch, or the JSON frame in copy mode. client_delivery_new()
+     * takes ownership of it and empties this field. */
+    struct bytes encoded;
     uint64_t deliveries;
     uint64_t arrived_ms;
     struct client_delivery *delivery; /* Set only in state HANDLING. */
     enum unacked_verdict verdict;
     struct nack_details details;
+    /* In state SENT: true if no later verdict belongs to the same request. */
+    bool ends_request;
     /* The request that acknowledges this message and publishes its outputs, or
      * NULL. */
     struct atomic_ack *atomic_ack;
@@ -84,9 +86,12 @@ void unacked_set_init(struct unacked_set *h);
 /* Frees all messages in the set. */
 void unacked_set_fini(struct unacked_set *h);
 /* Copies a delivered message into the set as WAITING, unless it duplicates a known
- * delivery. */
-void
-unacked_set_add(struct unacked_set *h, const struct fields *frame, uint64_t now_ms);
+ * delivery. `id` is empty in copy mode. */
+void unacked_set_add(struct unacked_set *h,
+                     const char *id,
+                     uint64_t deliveries,
+                     struct slice encoded,
+                     uint64_t now_ms);
 /* Returns the message with this id, or NULL. */
 struct unacked *unacked_set_find(const struct unacked_set *h, const char *id);
 /* Returns the newest message whose delivery state is `state`. There must be one. */

@@ -36,6 +36,7 @@ struct wsclient {
     uint16_t close_code;
     bool is_closed;
     bool has_received;
+    bool is_binary; /* The type of the last message that was returned. */
 };
 
 static const struct {
@@ -283,6 +284,7 @@ wsclient_receive(struct wsclient *c, struct slice *ret_payload)
                 c->is_closed = true;
             }
             if (opcode == 1 || opcode == 2) {
+                c->is_binary = opcode == 2;
                 *ret_payload = payload;
                 return ST_OK;
             }
@@ -294,6 +296,12 @@ wsclient_receive(struct wsclient *c, struct slice *ret_payload)
         if (st != ST_OK)
             return st;
     }
+}
+
+bool
+wsclient_is_binary(const struct wsclient *c)
+{
+    return c->is_binary;
 }
 
 void

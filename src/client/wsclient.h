@@ -29,6 +29,8 @@ enum status wsclient_flush(struct wsclient *c) MUST_USE;
  * pong for each ping. Returns ST_AGAIN if no message is available, or ST_CLOSED if the
  * connection has ended. */
 enum status wsclient_receive(struct wsclient *c, struct slice *ret_payload) MUST_USE;
+/* Returns true if the message from the last wsclient_receive() was binary. */
+bool wsclient_is_binary(const struct wsclient *c);
 void wsclient_ping(struct wsclient *c); /* Queues a ping. */
 /* Returns true if any data has arrived since the previous call. */
 bool wsclient_take_activity(struct wsclient *c);

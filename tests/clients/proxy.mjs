@@ -1,16 +1,21 @@
 // A proxy between the drivers of one scenario and the nodes, with one port for each node. It terminates TLS with the
 // nodes' own certificate and forwards frames unchanged. This lets it count requests and drop exactly the replies that a
-// scenario specifies.
+// scenario specifies. It records each entry of a batch like the equivalent JSON frame.
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
 import tls from "node:tls";
+import { decodeBatch } from "./batch.mjs";
 
-// The number of requests that a trapped connection still forwards. Later requests are buffered until the fault.
+// The number of requests that a trapped connection still forwards, where each entry of a batch counts as a request.
+// Later requests are buffered until the fault.
 const PASS_WHEN_CAUGHT = 10;
 
-/** Returns the bytes of the buffer's first frame, and its JSON if it is text. Returns undefined if it is incomplete. */
+/**
+ * Returns the bytes of the buffer's first frame, or undefined if the frame is incomplete. A text message
+ * or a batch also has a list of `entries`, which are JSON objects.
+ */
 function parseFrame(buffer) {
   const short = buffer[1] & 0x7f;
   const isMasked = buffer[1] & 0x80;
@@ -19,9 +24,10 @@ function parseFrame(buffer) {
   const size = short < 126 ? short : short === 126 ? buffer.readUInt16BE(2) : buffer.readUInt32BE(6);
   if (buffer.length < start + size) return undefined;
   const bytes = buffer.subarray(0, start + size);
-  if (bytes[0] !== 0x81) return { bytes };
-  const payload = bytes.subarray(start);
-  return { bytes, json: JSON.parse(isMasked ? payload.map((byte, i) => byte ^ bytes[start - 4 + (i % 4)]) : payload) };
+  if (bytes[0] !== 0x81 && bytes[0] !== 0x82) return { bytes };
+  const raw = bytes.subarray(start);
+  const payload = isMasked ? raw.map((byte, i) => byte ^ bytes[start - 4 + (i % 4)]) : raw;
+  return { bytes, entries: bytes[0] === 0x81 ? [JSON.parse(payload)] : decodeBatch(payload) };
 }
 
 /** Forwards the HTTP header without any compression offer, and then each frame for which mayPass() returns true. */
@@ -58,12 +64,12 @@ class ProxiedConnection {
   isSilent = false;
   #mayStillPass = PASS_WHEN_CAUGHT;
   #held = [];
-  #awaitingReply = []; // The kinds of the requests that the node has not replied to, in order.
+  #awaitingReply = []; // The { kind, count } of each frame that the node has not replied to, in order.
 
   constructor(proxy, driver, node, nodeId) {
     Object.assign(this, { proxy, driver, node, nodeId });
-    forward(driver, node, (frame) => !this.isSilent && (!frame.json || this.#fromDriver(frame)));
-    forward(node, driver, (frame) => !this.isSilent && (!frame.json || this.#fromNode(frame)));
+    forward(driver, node, (frame) => !this.isSilent && (!frame.entries || this.#fromDriver(frame)));
+    forward(node, driver, (frame) => !this.isSilent && (!frame.entries || this.#fromNode(frame)));
     for (const [one, other] of [
       [driver, node],
       [node, driver],
@@ -83,30 +89,35 @@ class ProxiedConnection {
     this.node.destroy();
   }
 
-  #fromDriver({ bytes, json }) {
+  #fromDriver({ bytes, entries }) {
     const { events, distinct, trap } = this.proxy;
-    const kind = kindOf(json);
-    const identity = json.body ?? json.id ?? json.acks?.[0] ?? events.length;
+    const kind = kindOf(entries[0]);
     const seen = (distinct[kind] ??= new Set());
-    events.push({ ...json, event: kind, repeated: seen.has(identity), password: undefined });
-    seen.add(identity);
-    this.#awaitingReply.push(kind);
-    this.unanswered++;
+    for (const json of entries) {
+      const identity = json.body ?? json.id ?? json.acks?.[0] ?? events.length;
+      events.push({ ...json, event: kind, repeated: seen.has(identity), password: undefined });
+      seen.add(identity);
+    }
+    this.#awaitingReply.push({ kind, count: entries.length });
+    this.unanswered += entries.length;
     if (seen.size >= trap[kind]) this.caught ??= kind;
-    if (!this.caught || this.#mayStillPass-- > 0) return true;
-    this.#held.push(bytes);
-    return false;
+    if (!this.caught) return true;
+    const mayPass = this.#mayStillPass > 0;
+    this.#mayStillPass -= entries.length;
+    if (!mayPass) this.#held.push(bytes);
+    return mayPass;
   }
 
-  #fromNode({ json }) {
+  #fromNode({ entries }) {
     const { events } = this.proxy;
-    const to = json.status && this.#awaitingReply.shift();
-    if (!json.status) {
-      events.push("body" in json ? { event: "delivery", id: json.id } : { ...json, event: "revocation" });
+    const [{ status, code }] = entries;
+    const { kind: to, count } = status ? this.#awaitingReply.shift() : {};
+    if (!status) {
+      for (const json of entries) events.push({ ...json, event: "body" in json ? "delivery" : "revocation" });
     } else if (!this.caught) {
-      this.unanswered--;
-      events.push({ event: "reply", to, code: json.code });
-    } else if (this.caught !== "login" || !json.code) this.lostReplies++;
+      this.unanswered -= count;
+      for (const json of entries) events.push({ event: "reply", to, code: json.code, batchSize: json.batchSize });
+    } else if (this.caught !== "login" || !code) this.lostReplies += count;
     else this.caught = undefined; // Only a successful login triggers the trap.
     return !this.caught;
   }

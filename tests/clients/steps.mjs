@@ -246,6 +246,13 @@ export class ScenarioRun {
     assert.ok(lost > 0 || handled.length === stored.size, `handled twice within one session: ${counts}`);
   }
 
+  confirmedIds(bodies) {
+    const confirmed = this.#events("publisher", { event: "published" }).map(({ n, id }) => [id, this.bodies[n]]);
+    const handled = this.#events("consumer", { event: "message" }).map(({ id, body }) => [id, body]);
+    assert.deepEqual(handled.sort(), confirmed.sort());
+    assert.deepEqual(confirmed.map(([, body]) => body), bodies);
+  }
+
   /** The driver's option `forward` gives each output the id of its input as the message key. */
   forwardedOnce() {
     const inputs = this.#events("publisher", { event: "published" }).map(({ n, id }) => `${id} ${this.bodies[n]}`);

@@ -67,7 +67,7 @@ async function startFaultyNode(t, answer, isAtOnce = false) {
   const sent = []; // The time of each request.
   wss.on("connection", (c) => {
     let isIn = isAtOnce;
-    c.once("message", () => c.send('{"status":"Success."}'));
+    c.once("message", () => c.send('{"status":"Success.","batch":true}'));
     c.on("message", () => {
       if (isIn && c.readyState === c.OPEN) {
         sent.push(performance.now());

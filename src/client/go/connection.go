@@ -25,8 +25,8 @@ const (
 // fields is the JSON object of a request.
 type fields map[string]any
 
-// A frame is a message from the server. It is a reply if it has a Status, a delivery if it has a Body, and otherwise a
-// revocation.
+// A frame is a JSON message from the server, or the decoded form of a batch. It is a reply if it has a Status, and
+// otherwise a delivery or a revocation.
 type frame struct {
 	Status, Reason        string
 	Code                  int
@@ -35,24 +35,78 @@ type frame struct {
 		ConsumerTimeoutSecs int64 `json:"consumer-timeout-secs"`
 		MaxCapacity         int   `json:"max-subscriber-capacity"`
 	}
-	Result   struct{ Differences map[string]json.RawMessage }
-	TimedOut bool
+	Result          struct{ Differences map[string]json.RawMessage }
+	Batch, TimedOut bool
+	outcomes        []outcome // set in the reply to a batch, unless the batch failed as a whole
 
-	ID, PublisherKey, Kind, Topic string
-	Body                          *string
-	Type, Deliveries              int
-	Attributes                    map[string]string
-	RecDat                        int64
-	SequenceNumber                uint64 `json:"sequence_number"`
-	AcceptedAt                    int64  `json:"accepted_at"`
-	Replayed                      bool
-	DeadDeliveries                int    `json:"dead_deliveries"`
-	DeadReason                    string `json:"dead_reason"`
-	DeadAt                        int64  `json:"dead_at"`
+	isDelivery, isBinary bool
+	key                  string
+	body                 []byte
+	receivedMs           int64
+	ID, Kind, Topic      string
+	Deliveries           int
+	Attributes           map[string]string
+	SequenceNumber       uint64 `json:"sequence_number"`
+	AcceptedAt           int64  `json:"accepted_at"`
+	Replayed             bool
+	DeadDeliveries       int    `json:"dead_deliveries"`
+	DeadReason           string `json:"dead_reason"`
+	DeadAt               int64  `json:"dead_at"`
 }
 
-// err returns the error of a failure reply.
-func (f *frame) err() *Error { return &Error{Code: f.Code, Reason: f.Reason} }
+// err returns the error of a reply, or nil if the request has succeeded.
+func (f *frame) err() *Error {
+	if f.Code == 0 {
+		return nil
+	}
+	return &Error{Code: f.Code, Reason: f.Reason}
+}
+
+// An outputMessage is a WebSocket message that waits for the writing goroutine.
+type outputMessage struct {
+	kind    websocket.MessageType
+	payload []byte
+}
+
+// A corkedConn combines the writes between cork and uncork. The WebSocket library writes at most 4 KiB at a time, and
+// each of those writes would otherwise cost a TLS record and a system call.
+type corkedConn struct {
+	net.Conn
+	mu       sync.Mutex
+	isCorked bool
+	buffer   []byte
+}
+
+func (c *corkedConn) Write(data []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.buffer = append(c.buffer, data...)
+	if c.isCorked && len(c.buffer) < maxBatchBytes {
+		return len(data), nil
+	}
+	return len(data), c.flush()
+}
+
+func (c *corkedConn) cork() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.isCorked = true
+}
+
+func (c *corkedConn) uncork() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.isCorked = false
+	return c.flush()
+}
+
+func (c *corkedConn) flush() (err error) {
+	if len(c.buffer) > 0 {
+		_, err = c.Conn.Write(c.buffer)
+	}
+	c.buffer = c.buffer[:0]
+	return err
+}
 
 // A connection is one WebSocket. One goroutine reads it and runs the callbacks, one writes, and one checks the
 // heartbeat. The connection shares the lock of its user, such as a publisher. That lock protects the connection's
@@ -60,22 +114,25 @@ func (f *frame) err() *Error { return &Error{Code: f.Code, Reason: f.Reason} }
 type connection struct {
 	url           string
 	ws            *websocket.Conn
+	socket        *corkedConn
 	lock          sync.Locker
 	ctx           context.Context // ends with the connection, and its cause is the reason
 	cancel        context.CancelCauseFunc
 	idleIntervals atomic.Int32
 	hasOutput     chan struct{}
 
-	output    [][]byte
-	onReplies []func(*frame) // in request order, which is also the order of the replies
-	onPush    func(*frame)
-	replies   int
+	output      []outputMessage
+	onReplies   []func(*frame) // in request order, which is also the order of the replies
+	onPush      func(*frame)
+	beforeWrite func() // lets the user of the connection add the requests that have accumulated since the last write
+	replies     int
 }
 
 // dial opens a connection. One host name may resolve to several nodes, and rotation selects the address to try first.
 func (c *config) dial(ctx context.Context, url string, rotation int, lock sync.Locker) (*connection, *Error) {
 	dialCtx, cancel := context.WithTimeout(ctx, maxIdleIntervals*c.Heartbeat)
 	defer cancel()
+	var socket *corkedConn
 	dialTLS := func(_ context.Context, network, address string) (conn net.Conn, err error) {
 		host, port, _ := net.SplitHostPort(address) // net/http always supplies a port.
 		dialer := tls.Dialer{Config: &tls.Config{RootCAs: c.roots, ServerName: host}}
@@ -84,7 +141,11 @@ func (c *config) dial(ctx context.Context, url string, rotation int, lock sync.L
 		for i := 0; i < len(found) && conn == nil && !isBadCertificate(err); i++ {
 			conn, err = dialer.DialContext(dialCtx, network, net.JoinHostPort(found[(rotation+i)%len(found)], port))
 		}
-		return conn, err
+		if err != nil {
+			return nil, err
+		}
+		socket = &corkedConn{Conn: conn}
+		return socket, nil
 	}
 	client := &http.Client{Transport: &http.Transport{DialTLSContext: dialTLS}}
 	defer client.CloseIdleConnections()
@@ -98,7 +159,8 @@ func (c *config) dial(ctx context.Context, url string, rotation int, lock sync.L
 		return nil, errorf(CodeConnection, "%w", err)
 	}
 	ws.SetReadLimit(maxFrameBytes)
-	conn := &connection{url: url, ws: ws, lock: lock, hasOutput: make(chan struct{}, 1), onPush: func(*frame) {}}
+	conn := &connection{url: url, ws: ws, socket: socket, lock: lock, hasOutput: make(chan struct{}, 1)}
+	conn.onPush, conn.beforeWrite = func(*frame) {}, func() {}
 	conn.ctx, conn.cancel = context.WithCancelCause(ctx)
 	context.AfterFunc(conn.ctx, func() { _ = ws.CloseNow() })
 	go conn.write()
@@ -114,8 +176,31 @@ func isBadCertificate(err error) bool {
 // request queues a request and never blocks. onReply is not called if the connection ends before the reply arrives.
 // The caller holds the lock.
 func (c *connection) request(text []byte, onReply func(*frame)) {
-	c.output = append(c.output, text)
+	c.output = append(c.output, outputMessage{websocket.MessageText, text})
 	c.onReplies = append(c.onReplies, onReply)
+	c.wakeWriter()
+}
+
+// requestBatch is like request for a batch with count entries. It calls onOutcome with the index of each entry.
+func (c *connection) requestBatch(batch []byte, count int, onOutcome func(int, outcome)) {
+	c.output = append(c.output, outputMessage{websocket.MessageBinary, batch})
+	c.onReplies = append(c.onReplies, func(reply *frame) {
+		if reply.Code == 0 && len(reply.outcomes) != count {
+			c.end(errorf(CodeConnection, "%s: the server's reply does not match the batch", c.url))
+			return
+		}
+		for i := 0; i < count; i++ {
+			if reply.Code != 0 {
+				onOutcome(i, outcome{err: reply.err()})
+			} else {
+				onOutcome(i, reply.outcomes[i])
+			}
+		}
+	})
+	c.wakeWriter()
+}
+
+func (c *connection) wakeWriter() {
 	select {
 	case c.hasOutput <- struct{}{}:
 	default:
@@ -127,12 +212,9 @@ func (c *connection) end(err *Error) { c.cancel(err) }
 
 // read dispatches frames until the connection ends, and returns the reason.
 func (c *connection) read() *Error {
+	var buffer bytes.Buffer
 	for c.ctx.Err() == nil {
-		var f frame
-		_, text, err := c.ws.Read(context.Background())
-		if err == nil {
-			err = json.Unmarshal(text, &f)
-		}
+		frames, err := c.readMessage(&buffer)
 		c.idleIntervals.Store(0)
 		switch {
 		case websocket.CloseStatus(err) == websocket.StatusMessageTooBig:
@@ -140,7 +222,7 @@ func (c *connection) read() *Error {
 		case err != nil:
 			c.end(errorf(CodeConnection, "%s: the connection was closed: %w", c.url, err))
 		default:
-			c.dispatch(&f)
+			c.dispatch(frames)
 		}
 	}
 	if err, ok := context.Cause(c.ctx).(*Error); ok {
@@ -149,19 +231,38 @@ func (c *connection) read() *Error {
 	return errorf(CodeConnection, "%s: %w", c.url, context.Cause(c.ctx))
 }
 
-func (c *connection) dispatch(f *frame) {
+// readMessage reads the next WebSocket message into buffer, and decodes it. The frames do not refer to buffer.
+func (c *connection) readMessage(buffer *bytes.Buffer) ([]*frame, error) {
+	kind, reader, err := c.ws.Reader(context.Background())
+	if err != nil {
+		return nil, err
+	}
+	buffer.Reset()
+	if _, err := buffer.ReadFrom(reader); err != nil {
+		return nil, err
+	}
+	if kind == websocket.MessageBinary {
+		return decodeBatch(buffer.Bytes())
+	}
+	f := &frame{}
+	return []*frame{f}, json.Unmarshal(buffer.Bytes(), f)
+}
+
+func (c *connection) dispatch(frames []*frame) {
 	c.lock.Lock()
 	defer c.lock.Unlock()
-	switch {
-	case f.Status == "":
-		c.onPush(f)
-	case len(c.onReplies) == 0:
-		c.end(errorf(CodeConnection, "%s: the server sent a reply without a request", c.url))
-	default:
-		onReply := c.onReplies[0]
-		c.onReplies[0], c.onReplies = nil, c.onReplies[1:]
-		c.replies++
-		onReply(f)
+	for _, f := range frames {
+		switch {
+		case f.Status == "":
+			c.onPush(f)
+		case len(c.onReplies) == 0:
+			c.end(errorf(CodeConnection, "%s: the server sent a reply without a request", c.url))
+		default:
+			onReply := c.onReplies[0]
+			c.onReplies[0], c.onReplies = nil, c.onReplies[1:]
+			c.replies++
+			onReply(f)
+		}
 	}
 }
 
@@ -173,13 +274,19 @@ func (c *connection) write() {
 		case <-c.hasOutput:
 		}
 		c.lock.Lock()
+		c.beforeWrite()
 		output := c.output
 		c.output = nil
 		c.lock.Unlock()
-		for _, text := range output {
-			if c.ws.Write(context.Background(), websocket.MessageText, text) != nil {
-				return // The reader detects the failure and its reason.
+		// After a failed write, the reader detects the failure and its reason.
+		c.socket.cork()
+		for _, message := range output {
+			if c.ws.Write(context.Background(), message.kind, message.payload) != nil {
+				return
 			}
+		}
+		if c.socket.uncork() != nil {
+			return
 		}
 	}
 }

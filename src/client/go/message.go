@@ -2,7 +2,6 @@ package holdfast
 
 import (
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"strings"
 	"time"
@@ -46,19 +45,13 @@ type Message struct {
 }
 
 func newMessage(queue string, f *frame, settle func(settlement) bool, addOutput func([]byte) bool) *Message {
-	m := &Message{
-		ID: f.ID, Queue: queue, Binary: f.Type == typeBinary, Key: f.PublisherKey, Attributes: f.Attributes,
-		Deliveries: f.Deliveries, ReceivedAt: time.Unix(f.RecDat, 0),
+	return &Message{
+		ID: f.ID, Queue: queue, Body: f.body, Binary: f.isBinary, Key: f.key, Attributes: f.Attributes,
+		Deliveries: f.Deliveries, ReceivedAt: timeOf(f.receivedMs),
 		SequenceNumber: f.SequenceNumber, Kind: f.Kind, Subject: f.Topic, AcceptedAt: timeOf(f.AcceptedAt),
 		Replayed: f.Replayed, DeadDeliveries: f.DeadDeliveries, DeadReason: f.DeadReason, DeadAt: timeOf(f.DeadAt),
 		settle: settle, addOutput: addOutput,
 	}
-	if m.Binary {
-		m.Body, _ = base64.StdEncoding.DecodeString(*f.Body) // The server stores only valid base64.
-	} else {
-		m.Body = []byte(*f.Body)
-	}
-	return m
 }
 
 func timeOf(milliseconds int64) time.Time {
@@ -94,7 +87,7 @@ func (m *Message) PublishOnAck(to Target, body []byte, options PublishOptions) (
 	}
 	endSpan := d.startSend(m.ctx, &options)
 	defer func() { endSpan("", err) }()
-	request, err := encodePublish(d.target.address(), body, options)
+	request, err := encodeOutput(d.target.address(), body, options)
 	if err == nil && !m.addOutput(request) {
 		return errorf(CodeInvalid, "PublishOnAck was called after message %s had been settled", m.ID)
 	}

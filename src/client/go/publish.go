@@ -140,7 +140,7 @@ func (d Destination) submit(ctx context.Context, body []byte, options PublishOpt
 	if err := d.target.check(); err != nil {
 		return err
 	}
-	text, err := encodePublish("", body, options)
+	entry, err := encodeEntry(body, &options)
 	if err != nil {
 		return err
 	}
@@ -148,24 +148,33 @@ func (d Destination) submit(ctx context.Context, body []byte, options PublishOpt
 	if err != nil {
 		return err
 	}
-	publisher.add(ctx, &publish{text: text, isDurable: options.Durability != InMemory, report: func(result Result) {
+	publisher.add(ctx, &publish{entry: entry, isDurable: options.Durability != InMemory, report: func(result Result) {
 		report(result)
 		d.client.publishing.Done()
 	}})
 	return nil
 }
 
-// encodePublish returns a publish request. to is the destination of an output, and is empty for a publisher.
-func encodePublish(to string, body []byte, options PublishOptions) ([]byte, error) {
+func isBinary(body []byte, options *PublishOptions) bool { return options.Binary || !utf8.Valid(body) }
+
+func checkSize(body []byte, options *PublishOptions) error {
 	size := len(body)
 	for name, value := range options.Attributes {
 		size += len(name) + len(value)
 	}
 	if size > maxMessageBytes {
-		return nil, errorf(CodeTooLarge, "the message has %d bytes, but the limit is %d", size, maxMessageBytes)
+		return errorf(CodeTooLarge, "the message has %d bytes, but the limit is %d", size, maxMessageBytes)
+	}
+	return nil
+}
+
+// encodeOutput returns the JSON object of a message that is published with an ack. to is its destination.
+func encodeOutput(to string, body []byte, options PublishOptions) ([]byte, error) {
+	if err := checkSize(body, &options); err != nil {
+		return nil, err
 	}
 	request := struct {
-		To         string            `json:"to,omitempty"`
+		To         string            `json:"to"`
 		Body       string            `json:"body"`
 		Type       int               `json:"type"`
 		Key        string            `json:"publisherkey,omitempty"`
@@ -181,7 +190,7 @@ func encodePublish(to string, body []byte, options PublishOptions) ([]byte, erro
 		Key: options.Key, Attributes: options.Attributes, TTL: wholeSeconds(options.TTL), Priority: options.Priority,
 		DedupID: options.DedupID, Kind: options.Kind, Subject: options.Subject, To: to,
 	}
-	if options.Binary || !utf8.Valid(body) {
+	if isBinary(body, &options) {
 		request.Body, request.Type = base64.StdEncoding.EncodeToString(body), typeBinary
 	} else {
 		request.Body, request.Type = string(body), typeText

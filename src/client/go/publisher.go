@@ -3,7 +3,6 @@ package holdfast
 import (
 	"container/list"
 	"context"
-	"fmt"
 	"sync"
 )
 
@@ -12,19 +11,22 @@ const maxInFlight = 4096
 
 // A publish is a message that waits to be sent or confirmed.
 type publish struct {
-	text      []byte
+	entry     []byte // from encodeEntry
 	isDurable bool
 	report    func(Result)
 
 	seq          uint64
 	wasSent      bool
 	element      *list.Element // the position in publisher.pending, which is nil once the publish has a result
-	stopWatching func() bool   // stops watching the caller's context
+	stopWatching func() bool   // stops watching the caller's context, and is nil if that context cannot end
 }
 
 // A publisher is the role that publishes to one queue or topic. It keeps every message until its reply arrives, and
 // resends the unconfirmed messages in order after each login. The producer id and the sequence numbers let the server
 // recognize a message that it has already stored.
+//
+// The connection's writing goroutine sends all messages that are pending when it runs. Batches therefore grow with the
+// load, and a single message waits for nothing.
 type publisher struct {
 	client *Client
 	target target
@@ -34,6 +36,7 @@ type publisher struct {
 	pending    list.List
 	nextUnsent *list.Element // The earlier elements of pending have been sent on the current connection.
 	conn       *connection   // set while the publisher is logged in
+	inFlight   int           // the number of messages that wait for a reply on conn
 	isRunning  bool          // true from the first publish until a permanent error
 	producerID string
 	lastSeq    uint64
@@ -66,22 +69,23 @@ func (p *publisher) add(ctx context.Context, message *publish) {
 	defer p.Unlock()
 	p.lastSeq++
 	if message.seq = p.lastSeq; message.isDurable {
-		object := message.text[:len(message.text)-len("}")]
-		message.text = fmt.Appendf(object, `,"producerseq":%d,"producerack":%d}`, message.seq, p.repliedSeq)
+		setSequence(message.entry, message.seq)
 	}
 	message.element = p.pending.PushBack(message)
 	p.nextUnsent = orDefault(p.nextUnsent, message.element)
-	message.stopWatching = context.AfterFunc(ctx, func() {
-		p.Lock()
-		defer p.Unlock()
-		p.finish(message, cancelled())
-	})
+	if ctx.Done() != nil {
+		message.stopWatching = context.AfterFunc(ctx, func() {
+			p.Lock()
+			defer p.Unlock()
+			p.finish(message, cancelled())
+		})
+	}
 	if !p.isRunning {
 		p.isRunning = true
 		p.client.connections.Add(1)
 		go p.run()
 	}
-	p.send()
+	p.sendSoon()
 }
 
 func (p *publisher) run() {
@@ -96,7 +100,7 @@ func (p *publisher) run() {
 }
 
 func (p *publisher) login() fields {
-	return fields{"role": "publisher", "queuetype": "distribute", "extended": true, "producerid": p.producerID}
+	return fields{"role": "publisher", "producerid": p.producerID}
 }
 
 func (p *publisher) loggedIn(conn *connection, reply *frame) {
@@ -108,45 +112,58 @@ func (p *publisher) loggedIn(conn *connection, reply *frame) {
 			}
 		}
 	}
-	p.producerID, p.conn = reply.ProducerID, conn
-	p.send()
+	p.producerID, p.conn, conn.beforeWrite = reply.ProducerID, conn, p.send
+	p.sendSoon()
 }
 
-func (p *publisher) lost(err *Error) {
-	if err.Code == CodeTooLarge {
-		// The server closed the connection because of an oversized frame, so the longest frame is certainly too large.
-		var longest *publish
-		for _, message := range p.messages() {
-			if message.wasSent && (longest == nil || len(message.text) > len(longest.text)) {
-				longest = message
-			}
-		}
-		if longest != nil {
-			p.finish(longest, Result{Err: err})
-		}
+func (p *publisher) lost(*Error) {
+	p.conn, p.nextUnsent, p.inFlight = nil, p.pending.Front(), 0
+}
+
+func (p *publisher) canSend() bool {
+	return p.conn != nil && p.nextUnsent != nil && p.inFlight < maxInFlight
+}
+
+func (p *publisher) sendSoon() {
+	if p.canSend() {
+		p.conn.wakeWriter()
 	}
-	p.conn, p.nextUnsent = nil, p.pending.Front()
 }
 
 func (p *publisher) send() {
-	for p.conn != nil && p.nextUnsent != nil && len(p.conn.onReplies) < maxInFlight {
-		message := p.nextUnsent.Value.(*publish)
-		message.wasSent, p.nextUnsent = true, p.nextUnsent.Next()
-		p.conn.request(message.text, func(reply *frame) { p.onReply(message, reply) })
+	for p.canSend() {
+		messages, size := p.takeBatch()
+		batch := encodePublishes(messages, size, p.repliedSeq)
+		p.conn.requestBatch(batch, len(messages), func(i int, o outcome) { p.onOutcome(messages[i], o) })
 	}
 }
 
-func (p *publisher) onReply(message *publish, reply *frame) {
+// takeBatch marks the messages of the next batch as sent, and returns them with the total size of their entries.
+func (p *publisher) takeBatch() (messages []*publish, size int) {
+	for p.canSend() && len(messages) < maxBatchEntries && size < maxBatchBytes {
+		message := p.nextUnsent.Value.(*publish)
+		if len(messages) > 0 && len(message.entry) > maxBatchBytes {
+			break // This message needs a batch of its own.
+		}
+		message.wasSent, p.nextUnsent = true, p.nextUnsent.Next()
+		messages, size = append(messages, message), size+len(message.entry)
+		p.inFlight++
+	}
+	return messages, size
+}
+
+func (p *publisher) onOutcome(message *publish, o outcome) {
 	p.repliedSeq = message.seq
-	switch reply.Code {
-	case 0:
-		p.finish(message, Result{ID: reply.ID})
-	case codeOutcomeForgotten:
+	p.inFlight--
+	switch {
+	case o.err == nil:
+		p.finish(message, Result{ID: o.id})
+	case o.err.Code == codeOutcomeForgotten:
 		p.finish(message, Result{Err: ErrUncertain})
 	default:
-		p.finish(message, Result{Err: reply.err()})
+		p.finish(message, Result{Err: o.err})
 	}
-	p.send()
+	p.sendSoon()
 }
 
 // finish reports the result and frees the slot, unless the message already has a result.
@@ -159,7 +176,9 @@ func (p *publisher) finish(message *publish, result Result) {
 	}
 	p.pending.Remove(message.element)
 	message.element = nil
-	message.stopWatching()
+	if message.stopWatching != nil {
+		message.stopWatching()
+	}
 	<-p.slots
 	message.report(result)
 }

@@ -139,9 +139,16 @@ func (r *reconnector) serve(ctx context.Context, address string, rotation int) (
 	r.role.Lock()
 	login := r.role.login()
 	login["username"], login["password"], login["clientname"], login["clientlibrary"] = r.keyID, r.secret, r.Name, library
+	if r.target.kind != "" {
+		login["queuetype"], login["extended"], login["batch"] = "distribute", true, true
+	}
 	conn.request(encode(login), func(reply *frame) {
 		if reply.Code != 0 {
 			conn.end(reply.err())
+			return
+		}
+		if r.target.kind != "" && !reply.Batch {
+			conn.end(errorf(CodeInvalid, "%s does not support batches", address))
 			return
 		}
 		r.reportLogin(address)

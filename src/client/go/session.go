@@ -60,6 +60,7 @@ type session struct {
 	refusedAt   time.Time // the time at which the server first refused to resume the session
 	inFlight    map[string]*delivery
 	unsent      []*delivery // the deliveries whose settlements the next flush sends
+	acks        []*delivery // during a flush, the consecutive acks that will share a batch
 	offered     int         // the capacity that was last sent to the server
 	maxCapacity int
 	// The number of replies that the logout must wait for, because they can require another request.
@@ -126,7 +127,7 @@ func (s *session) close() {
 
 func (s *session) login() fields {
 	s.offered = s.wantedCapacity()
-	login := fields{"role": "subscriber", "queuetype": "distribute", "extended": true, "capacity": s.offered}
+	login := fields{"role": "subscriber", "capacity": s.offered}
 	if s.id != "" {
 		login["sessionid"], login["replay"] = s.id, true
 	}
@@ -138,7 +139,7 @@ func (s *session) loggedIn(conn *connection, reply *frame) {
 	s.conn, s.id, s.hasReceived, s.refusedAt = conn, reply.SessionID, isResumed, time.Time{}
 	s.maxCapacity, s.repliesBeforeLogout = reply.Settings.MaxCapacity, 0
 	conn.onPush = func(f *frame) {
-		if f.Body != nil {
+		if f.isDelivery {
 			s.onDelivery(f)
 		} else {
 			s.onRevocation(f)
@@ -203,18 +204,19 @@ func (s *session) onCaughtUp(*frame) {
 	}
 }
 
-func (s *session) onSettled(conn *connection, d *delivery, reply *frame) {
+// onSettled handles the reply to a settlement. err is nil after a success.
+func (s *session) onSettled(conn *connection, d *delivery, err *Error) {
 	switch {
 	case s.inFlight[d.frame.ID] != d:
-	case reply.Code == codeCannotBeDeadLetter:
+	case err != nil && err.Code == codeCannotBeDeadLetter:
 		s.settle(d, ack)
-	case reply.Code != 0 && reply.Code != codeNotInFlight:
-		conn.end(reply.err())
+	case err != nil && err.Code != codeNotInFlight:
+		conn.end(err)
 	default:
 		delete(s.inFlight, d.frame.ID)
 		// codeNotInFlight means that the settlement had no effect. A delivery that arrived while the settlement was
 		// pending is then a new attempt, and needs a handler.
-		if reply.Code == codeNotInFlight && d.duplicate != nil {
+		if err != nil && d.duplicate != nil {
 			s.onDelivery(d.duplicate)
 		}
 	}
@@ -280,6 +282,7 @@ func (s *session) flush() {
 	for _, d := range s.unsent {
 		s.sendSettlement(d)
 	}
+	s.sendAcks()
 	s.unsent = nil
 	if capacity > s.offered {
 		s.sendCapacity(capacity, func(*frame) {})
@@ -300,17 +303,31 @@ func (s *session) sendSettlement(d *delivery) {
 		return
 	}
 	d.duplicate = nil
+	if d.settlement.Ack == 1 && d.settlement.transaction == nil {
+		if s.acks = append(s.acks, d); len(s.acks) == maxBatchEntries {
+			s.sendAcks()
+		}
+		return
+	}
+	s.sendAcks() // The settlements reach the server in the order in which they were made.
 	if t := d.settlement.transaction; t != nil {
 		s.sendTransaction(t)
 		return
 	}
 	conn := s.conn
-	onReply := func(reply *frame) { s.onSettled(conn, d, reply) }
+	onReply := func(reply *frame) { s.onSettled(conn, d, reply.err()) }
 	// A message of durability 0 cannot become a dead letter, so its rejection fails and is replaced by an ack.
 	if d.settlement.isRejection() {
 		s.requestBeforeLogout(encode(d.settlement), onReply)
 	} else {
 		conn.request(encode(d.settlement), onReply)
+	}
+}
+
+func (s *session) sendAcks() {
+	if conn, acks := s.conn, s.acks; len(acks) > 0 {
+		s.acks = nil
+		conn.requestBatch(encodeAcks(acks), len(acks), func(i int, o outcome) { s.onSettled(conn, acks[i], o.err) })
 	}
 }
 

@@ -3,6 +3,7 @@
 import dns from "node:dns";
 import { setTimeout as sleep } from "node:timers/promises";
 import WebSocket from "ws";
+import { Kind, decodeBatch } from "./batch.js";
 import { Code, HoldfastError } from "./errors.js";
 
 const MAX_IDLE_INTERVALS = 3;
@@ -63,7 +64,7 @@ class Connection {
       onOpen(this);
     });
     socket.on("pong", () => (this.#idleIntervals = 0));
-    socket.on("message", (data) => this.#receive(data));
+    socket.on("message", (data, isBinary) => this.#receive(data, isBinary));
     socket.on("unexpected-response", (_, { statusCode }) => {
       if (statusCode === 400) fail(Code.NO_SUCH_QUEUE, "HTTP status 400");
       else fail(Code.CONNECTION, `HTTP status ${statusCode}`);
@@ -84,9 +85,17 @@ class Connection {
   }
 
   /** Sends a request. onReply is not called if the connection ends before the reply arrives. */
-  request(text, onReply = (reply) => {}) {
+  request(message, onReply = (reply) => {}) {
     this.#onReplies.push(onReply);
-    this.#socket.send(text);
+    this.#socket.send(message);
+  }
+
+  /** Sends a batch that has one entry for each item, and calls onOutcome(item, reply) for each item in order. */
+  requestBatch(batch, items, onOutcome) {
+    // If the batch fails as a whole, the reply is one JSON failure instead of a list.
+    this.request(batch, (reply) => {
+      items.forEach((item, i) => onOutcome(item, Array.isArray(reply) ? reply[i] : reply));
+    });
   }
 
   /** Sends a ping at this interval for the rest of the connection's life. */
@@ -101,17 +110,27 @@ class Connection {
     this.#socket.terminate();
   }
 
-  #receive(data) {
+  #receive(data, isBinary) {
     if (this.#error) return;
     this.#idleIntervals = 0;
     try {
-      const frame = JSON.parse(data);
-      if (frame.status === undefined) return this.onPush(frame);
-      this.replies++;
-      this.#onReplies.shift()(frame);
+      if (isBinary) {
+        const { kind, entries } = decodeBatch(data);
+        if (kind === Kind.DELIVERIES) for (const entry of entries) this.onPush(entry);
+        else this.#onReply(entries);
+      } else {
+        const frame = JSON.parse(data);
+        if (frame.status === undefined) this.onPush(frame);
+        else this.#onReply(frame);
+      }
     } catch (error) {
       this.end(new HoldfastError(Code.CONNECTION, `cannot process a frame from the server: ${error}`));
     }
+  }
+
+  #onReply(reply) {
+    this.replies++;
+    this.#onReplies.shift()(reply);
   }
 }
 
@@ -186,8 +205,12 @@ export class Reconnector {
   }
 
   #logIn(connection, url) {
-    connection.request(JSON.stringify({ ...this.#config.login, ...this.#role.login() }), (reply) => {
+    const mode = this.#target && { queuetype: "distribute", extended: true, batch: true };
+    connection.request(JSON.stringify({ ...this.#config.login, ...mode, ...this.#role.login() }), (reply) => {
       if (reply.code) return connection.end(serverError(reply));
+      if (mode && !reply.batch) {
+        return connection.end(new HoldfastError(Code.INVALID, `${url} does not support batches`));
+      }
       clearTimeout(this.#outageTimer);
       this.#outageTimer = undefined;
       this.#missingReports = 0;

@@ -1,12 +1,11 @@
 // Converts between the application's view of a message and the frames of the protocol.
 import { Code, HoldfastError, check, checkNoOthers, checkRetryDelay } from "./errors.js";
 
-const TEXT = 1;
 const BINARY = 2;
 const MAX_BODY_BYTES = 1024 * 1024;
 const MAX_REASON_BYTES = 256;
 
-/** Returns the publish request for a body and the options of publish(). */
+/** Returns the publish request for a body and the options of publish(). Its body is a string or a Uint8Array. */
 export function encodeMessage(body, options) {
   const { key, attributes, delay, ttl, durability, priority, dedupId, kind, subject, json, ...unknown } = options;
   checkNoOthers(unknown, "publish");
@@ -16,10 +15,10 @@ export function encodeMessage(body, options) {
   if (size > MAX_BODY_BYTES) {
     throw new HoldfastError(Code.TOO_LARGE, `the body has ${size} bytes, but the limit is ${MAX_BODY_BYTES}`);
   }
-  const isText = typeof content === "string";
+  // A string with one byte for each character is ASCII, and so needs no search for unpaired surrogates.
+  check(size === content.length || !/\p{Surrogate}/u.test(content), "a text body must be a well-formed string");
   return {
-    body: isText ? content : Buffer.from(content).toString("base64"),
-    type: isText ? TEXT : BINARY,
+    body: content,
     publisherkey: key,
     attributes: isJson ? { "content-type": "application/json", ...attributes } : attributes,
     delay: wholeSeconds("delay", delay),
@@ -30,6 +29,12 @@ export function encodeMessage(body, options) {
     kind,
     topic: subject,
   };
+}
+
+/** Returns a request from encodeMessage() in the JSON form that an output of an ack needs. */
+function toOutput(to, { body, ...fields }) {
+  const content = typeof body === "string" ? { body } : { body: Buffer.from(body).toString("base64"), type: BINARY };
+  return { to, ...content, ...fields };
 }
 
 function toJson(value) {
@@ -102,11 +107,11 @@ export class Message {
     this.#addOutput = addOutput;
     this.queue = queue;
     this.id = frame.id;
-    this.body = frame.type === BINARY ? Buffer.from(frame.body, "base64") : frame.body;
+    this.body = frame.body;
     this.key = frame.publisherkey;
     this.attributes = frame.attributes ?? {};
     this.deliveries = frame.deliveries;
-    this.receivedAt = dateOf(frame.recdat * 1000);
+    this.receivedAt = dateOf(frame.receivedMs);
     if (frame.sequence_number === undefined) return;
     this.sequenceNumber = frame.sequence_number;
     this.kind = frame.kind;
@@ -133,7 +138,7 @@ export class Message {
   publishOnAck(destination, body, options = {}) {
     const to = addresses.get(destination);
     check(to !== undefined, "the first argument of publishOnAck() must be a handle, such as client.queue(name)");
-    this.#addOutput({ to, ...encodeMessage(body, options) });
+    this.#addOutput(toOutput(to, encodeMessage(body, options)));
   }
 
   ack() {

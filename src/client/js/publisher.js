@@ -1,6 +1,9 @@
 // Publishes to one queue or topic. The publisher keeps every message until its reply arrives, and resends the
 // unconfirmed messages in order after each login. The producer id and the sequence numbers let the server recognize a
 // message that it has already stored.
+//
+// The messages that the application publishes in one iteration of the event loop share a batch. No timer delays them.
+import { MAX_BATCH_BYTES, MAX_BATCH_ENTRIES, encodePublish, encodePublishes } from "./batch.js";
 import { Reconnector, serverError } from "./connection.js";
 import { Code, HoldfastError } from "./errors.js";
 
@@ -11,6 +14,24 @@ const OUTCOME_FORGOTTEN = 219;
 const uncertain = () =>
   new HoldfastError(Code.UNCERTAIN, "the message may or may not be stored: the server can no longer check a retry");
 
+const cancelled = ({ reason }) =>
+  new HoldfastError(Code.TIMEOUT, `the publish was cancelled: ${reason}`, { cause: reason });
+
+/** A message that waits to be sent or confirmed. */
+class Entry {
+  wasSent = false;
+
+  constructor(request, seq) {
+    this.seq = seq;
+    this.isDurable = request.durability !== 0;
+    this.bytes = encodePublish(request, this.isDurable ? seq : 0);
+    this.result = new Promise((resolve, reject) => {
+      this.resolve = resolve;
+      this.reject = reject;
+    });
+  }
+}
+
 export class Publisher {
   #config;
   #target;
@@ -18,6 +39,8 @@ export class Publisher {
   #connection; // This is set while the publisher is logged in.
   #unsent = new Set();
   #sent = new Set();
+  #addedBytes = 0; // The size of the messages that were published since the last call of #send().
+  #isSendScheduled = false;
   #readyWaiters = [];
   #producerId = "";
   #lastSeq = 0;
@@ -28,25 +51,19 @@ export class Publisher {
     this.#target = target;
   }
 
-  /** Sends a request from encodeMessage(), and resolves with the message id. */
-  async publish(request, signal) {
-    const cancelled = () =>
-      new HoldfastError(Code.TIMEOUT, `the publish was cancelled: ${signal.reason}`, { cause: signal.reason });
-    if (signal?.aborted) throw cancelled();
-    const seq = ++this.#lastSeq;
-    const isDurable = request.durability !== 0;
-    const text = JSON.stringify(isDurable ? { ...request, producerseq: seq, producerack: this.#repliedSeq } : request);
-    const entry = { text, seq, isDurable, wasSent: false };
-    entry.result = new Promise((resolve, reject) => Object.assign(entry, { resolve, reject }));
-    const cancel = () => {
-      this.#finish(entry, cancelled());
-      this.#send();
-    };
-    signal?.addEventListener("abort", cancel);
+  /** Sends a request from encodeMessage(), and returns a promise for the message id. Throws if it is invalid. */
+  publish(request, signal) {
+    if (signal?.aborted) throw cancelled(signal);
+    const entry = new Entry(request, ++this.#lastSeq);
     this.#unsent.add(entry);
     if (!this.#reconnector) this.#start();
-    this.#send();
-    return entry.result.finally(() => signal?.removeEventListener("abort", cancel));
+    this.#addedBytes += entry.bytes.length;
+    if (this.#addedBytes >= MAX_BATCH_BYTES) this.#send();
+    else this.#sendSoon();
+    if (!signal) return entry.result;
+    const cancel = () => this.#finish(entry, cancelled(signal));
+    signal.addEventListener("abort", cancel);
+    return entry.result.finally(() => signal.removeEventListener("abort", cancel));
   }
 
   /** Resolves when fewer than maxPending messages are unconfirmed. */
@@ -68,7 +85,7 @@ export class Publisher {
   // --- Callbacks of the Reconnector ---
 
   login() {
-    return { role: "publisher", queuetype: "distribute", extended: true, producerid: this.#producerId };
+    return { role: "publisher", producerid: this.#producerId };
   }
 
   loggedIn(connection, { producerid }) {
@@ -80,12 +97,7 @@ export class Publisher {
     this.#send();
   }
 
-  lost(error) {
-    if (error.code === Code.TOO_LARGE && this.#sent.size > 0) {
-      // The server closed the connection because of an oversized frame, so the longest frame is certainly too large.
-      const longest = [...this.#sent].reduce((a, b) => (Buffer.byteLength(b.text) > Buffer.byteLength(a.text) ? b : a));
-      this.#finish(longest, error);
-    }
+  lost() {
     this.#connection = undefined;
     this.#unsent = new Set(this.#pending());
     this.#sent.clear();
@@ -112,20 +124,45 @@ export class Publisher {
     for (const entry of this.#pending()) this.#finish(entry, error);
   }
 
+  /**
+   * An idle publisher sends as soon as the current callback has returned. A busy one also collects the messages from
+   * the other I/O callbacks of this iteration, such as those of a web server's requests.
+   */
+  #sendSoon() {
+    if (this.#isSendScheduled) return;
+    this.#isSendScheduled = true;
+    (this.#sent.size === 0 ? process.nextTick : setImmediate)(() => {
+      this.#isSendScheduled = false;
+      this.#send();
+    });
+  }
+
   #send() {
+    this.#addedBytes = 0;
+    while (this.#connection && this.#unsent.size > 0 && this.#sent.size < this.#maxInFlight()) this.#sendBatch();
+  }
+
+  #sendBatch() {
+    const maxCount = Math.min(this.#maxInFlight() - this.#sent.size, MAX_BATCH_ENTRIES);
+    const entries = [];
+    let size = 0;
     for (const entry of this.#unsent) {
-      if (!this.#connection || this.#sent.size >= this.#maxInFlight()) return;
+      // A batch ends with the entry that fills it. A larger entry needs a batch of its own.
+      if (entries.length > 0 && entry.bytes.length > MAX_BATCH_BYTES) break;
       entry.wasSent = true;
       this.#unsent.delete(entry);
       this.#sent.add(entry);
-      this.#connection.request(entry.text, (reply) => this.#onReply(entry, reply));
+      size += entry.bytes.length;
+      if (entries.push(entry) === maxCount || size >= MAX_BATCH_BYTES) break;
     }
+    const encoded = entries.map(({ bytes }) => bytes);
+    const batch = encodePublishes(encoded, this.#repliedSeq);
+    this.#connection.requestBatch(batch, entries, (entry, reply) => this.#onReply(entry, reply));
   }
 
   #onReply(entry, reply) {
     this.#repliedSeq = entry.seq;
     this.#finish(entry, reply.code === OUTCOME_FORGOTTEN ? uncertain() : reply.code && serverError(reply), reply.id);
-    if (this.#sent.size <= this.#maxInFlight() / 2) this.#send(); // Refilling in batches saves system calls.
   }
 
   #finish(entry, error, id) {
@@ -133,6 +170,7 @@ export class Publisher {
     this.#unsent.delete(entry);
     if (error) entry.reject(error);
     else entry.resolve(id);
-    if (!this.#isFull()) for (const wake of this.#readyWaiters.splice(0)) wake();
+    if (this.#unsent.size > 0) this.#sendSoon();
+    if (this.#readyWaiters.length > 0 && !this.#isFull()) for (const wake of this.#readyWaiters.splice(0)) wake();
   }
 }

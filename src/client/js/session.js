@@ -5,6 +5,7 @@
 // A message is in flight from its delivery until the server confirms its settlement or revokes it. After a resume, the
 // server replays all in-flight messages. The session filters out these duplicates, and then resends the settlements
 // that are still unconfirmed.
+import { MAX_BATCH_ENTRIES, encodeAcks } from "./batch.js";
 import { CANNOT_RESUME, Reconnector, after, serverError } from "./connection.js";
 import { Code, HoldfastError } from "./errors.js";
 import { Settlement } from "./message.js";
@@ -34,6 +35,7 @@ export class Session {
   // settlement, even if it came too late.
   #inFlight = new Map();
   #unsent = []; // The deliveries whose settlements the next flush sends.
+  #acks = []; // During a flush, the consecutive acks that will share a batch.
   #capacity; // The capacity that was last sent to the server.
   #maxCapacity = Infinity;
   // The number of replies that the logout must wait for, because they can require another request.
@@ -93,7 +95,7 @@ export class Session {
   login() {
     this.#capacity = this.#wantedCapacity();
     const resume = this.#saved && { sessionid: this.#saved.id, replay: true };
-    return { role: "subscriber", queuetype: "distribute", extended: true, capacity: this.#capacity, ...resume };
+    return { role: "subscriber", capacity: this.#capacity, ...resume };
   }
 
   loggedIn(connection, { sessionid, settings }) {
@@ -209,6 +211,7 @@ export class Session {
     if (capacity < this.#capacity) this.#sendCapacity(capacity);
     if (this.#isCatchingUp) return;
     for (const delivery of this.#unsent.splice(0)) this.#sendSettlement(delivery);
+    this.#sendAcks();
     if (capacity > this.#capacity) this.#sendCapacity(capacity);
     if (this.#isClosing && this.#repliesBeforeLogout === 0) {
       this.#connection.request('{"logout":true}', () => this.#reconnector.stop());
@@ -226,12 +229,24 @@ export class Session {
     const { frame, settlement } = delivery;
     if (this.#inFlight.get(frame.id) !== delivery) return;
     delivery.duplicate = undefined;
+    if (settlement.ack === 1 && !settlement.request) {
+      if (this.#acks.push(delivery) === MAX_BATCH_ENTRIES) this.#sendAcks();
+      return;
+    }
+    this.#sendAcks(); // The settlements reach the server in the order in which they were made.
     if (settlement.request) return this.#sendTransaction(settlement);
     const request = JSON.stringify({ id: frame.id, ...settlement });
     const onReply = (reply) => this.#onSettled(delivery, reply);
     // A message of durability 0 cannot become a dead letter, so its rejection fails and is replaced by an ack.
     if (Settlement.isRejection(settlement)) this.#requestBeforeLogout(request, onReply);
     else this.#connection.request(request, onReply);
+  }
+
+  #sendAcks() {
+    const deliveries = this.#acks.splice(0);
+    if (deliveries.length === 0) return;
+    const batch = encodeAcks(deliveries.map(({ frame }) => frame.id));
+    this.#connection.requestBatch(batch, deliveries, (delivery, reply) => this.#onSettled(delivery, reply));
   }
 
   /**

@@ -5,8 +5,6 @@
 #include "rpc/error.h"
 #include "suites.h"
 
-#include <stdio.h>
-
 static struct unacked_set h;
 
 static void
@@ -24,12 +22,7 @@ teardown(void)
 static void
 deliver(const char *id, int deliveries)
 {
-    char text[64];
-    struct fields frame;
-    (void)snprintf(text, sizeof text, "{\"id\":\"%s\",\"deliveries\":%d}", id,
-                   deliveries);
-    ck_assert(fields_parse(&frame, slice_from_text(text)));
-    unacked_set_add(&h, &frame, 0);
+    unacked_set_add(&h, id, (uint64_t)deliveries, slice_of(NULL, 0), 0);
 }
 
 static void

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Self, Unpack
 
 from . import _control
-from ._connection import to_json
+from ._batch import to_json
 from ._consumer import ConsumerOptions, Dispatcher
 from ._control import Setting
 from ._errors import Code, HoldfastError, UsageError, check

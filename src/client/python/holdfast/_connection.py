@@ -6,15 +6,16 @@ import os
 import socket
 import ssl
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import urlsplit
 from weakref import WeakSet
 
 import websockets
 
+from ._batch import DELIVERIES, Frame, decode_batch
 from ._errors import Code, HoldfastError
 from ._threads import ThreadPool, resolve
 
@@ -23,8 +24,7 @@ MAX_SEND_INTERVAL_SECS = 30.0
 CLOSE_CODE_TOO_LARGE = 1009
 DISABLED_FEATURES: dict[str, Any] = {"compression": None, "max_size": None, "open_timeout": None, "ping_interval": None}
 
-Frame = dict[str, Any]
-to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+T = TypeVar("T")
 
 _sockets: WeakSet[socket.socket] = WeakSet()
 
@@ -102,10 +102,13 @@ class Connection:
         self.url = url
         self.successes = 0  # the number of successful replies
         self.on_push: Callable[[Frame], None] = lambda frame: None
+        # This callback adds the requests that have accumulated. It runs before each write and after wake_writer().
+        self.before_write: Callable[[], None] = lambda: None
         self._path = path
         self._loop = asyncio.get_running_loop()
-        self._on_replies: deque[Callable[[Frame], None]] = deque()  # callbacks, in request order
-        self._outgoing: asyncio.Queue[str | None] = asyncio.Queue()  # None is a ping
+        self._on_replies: deque[Callable[[Any], None]] = deque()  # callbacks, in request order
+        self._outgoing: deque[str | bytes | None] = deque()  # None is a ping
+        self._has_output = asyncio.Event()
         self._idle_intervals = 1  # heartbeat intervals without input, including the current interval
         self._last_sent = self._loop.time()
         self._keepalive: asyncio.TimerHandle | None = None
@@ -114,7 +117,21 @@ class Connection:
     def request(self, text: str, on_reply: Callable[[Frame], None] = lambda reply: None) -> None:
         """Sends a request. on_reply is not called if the connection ends before the reply arrives."""
         self._on_replies.append(on_reply)
-        self._outgoing.put_nowait(text)
+        self._send(text)
+
+    def request_batch(self, batch: bytes, items: Sequence[T], on_outcome: Callable[[T, Frame], None]) -> None:
+        """Sends a batch that has one entry for each item, and calls on_outcome for each item in order."""
+
+        def on_reply(reply: list[Frame] | Frame) -> None:
+            # If the batch fails as a whole, the reply is one JSON failure instead of a list.
+            for item, outcome in zip(items, reply if isinstance(reply, list) else [reply] * len(items), strict=True):
+                on_outcome(item, outcome)
+
+        self._on_replies.append(on_reply)
+        self._send(batch)
+
+    def wake_writer(self) -> None:
+        self._has_output.set()
 
     def keep_alive(self, consumer_timeout: float) -> None:
         """Starts to send pings often enough to prevent the queue's consumer timeout.
@@ -140,7 +157,7 @@ class Connection:
                 if self._idle_intervals > MAX_IDLE_INTERVALS:
                     self.end(HoldfastError(Code.CONNECTION, f"{self.url}: heartbeat timeout"))
                 elif self._idle_intervals > 1:
-                    self._outgoing.put_nowait(None)
+                    self._send(None)
             return self._ended.result()
         finally:
             if self._keepalive:
@@ -148,10 +165,14 @@ class Connection:
             reader.cancel()
             await asyncio.wait([reader])
 
+    def _send(self, message: str | bytes | None) -> None:
+        self._outgoing.append(message)
+        self._has_output.set()
+
     def _ping_if_silent(self, interval: float) -> None:
         if self._loop.time() >= self._last_sent + interval:
             self._last_sent = self._loop.time()
-            self._outgoing.put_nowait(None)
+            self._send(None)
         self._keepalive = self._loop.call_at(self._last_sent + interval, self._ping_if_silent, interval)
 
     async def _read(self, tls: ssl.SSLContext, rotation: int, on_open: Callable[[], None]) -> None:
@@ -164,8 +185,8 @@ class Connection:
             try:
                 self._idle_intervals = 0
                 on_open()
-                while (text := await ws.recv()) and not self._ended.done():
-                    self._receive(json.loads(text))
+                while (message := await ws.recv()) and not self._ended.done():
+                    self._receive(message)
             finally:
                 writer.cancel()
                 if not ws.transport.is_closing():
@@ -176,8 +197,13 @@ class Connection:
     async def _write(self, ws: Any) -> None:
         with suppress(websockets.WebSocketException, OSError):  # the reader reports the error
             while True:
-                if text := await self._outgoing.get():
-                    await ws.send(text)
+                self.before_write()
+                if not self._outgoing:
+                    self._has_output.clear()
+                    await self._has_output.wait()
+                    continue
+                if message := self._outgoing.popleft():
+                    await ws.send(message)
                     # Yield to the event loop. Otherwise a burst continues on a closed socket, and asyncio logs a
                     # warning for each write.
                     await asyncio.sleep(0)
@@ -189,9 +215,17 @@ class Connection:
         if not pong.cancelled() and not pong.exception():
             self._idle_intervals = 0
 
-    def _receive(self, frame: Frame) -> None:
+    def _receive(self, message: str | bytes) -> None:
         self._idle_intervals = 0
-        if "status" in frame:
+        if isinstance(message, bytes):
+            kind, entries = decode_batch(message)
+            if kind == DELIVERIES:
+                for entry in entries:
+                    self.on_push(entry)
+            else:
+                self.successes += 1
+                self._on_replies.popleft()(entries)
+        elif "status" in (frame := json.loads(message)):
             self.successes += "code" not in frame
             self._on_replies.popleft()(frame)
         else:

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from ._connection import Frame
+from ._batch import Frame
 from ._errors import Code, HoldfastError, check
 from ._message import ACK, REQUEUE, UNSEEN, CancelReason, Reject, Retry, settlement_for
 from ._options import logger, to_seconds

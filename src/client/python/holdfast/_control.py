@@ -8,7 +8,8 @@ import asyncio
 import time
 from collections.abc import Mapping
 
-from ._connection import Connection, Frame, to_json
+from ._batch import Frame, to_json
+from ._connection import Connection
 from ._errors import Code, HoldfastError
 from ._options import logger
 from ._reconnector import TRANSIENT_CODES, Cluster, Reconnector

@@ -3,16 +3,15 @@
 import json
 import re
 import threading
-from base64 import b64decode
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal, Unpack
 
-from ._connection import Frame, to_json
+from ._batch import Frame, to_json
 from ._errors import check
 from ._options import Duration, to_whole_seconds
-from ._outgoing import TYPE_BINARY, Body, PublishOptions, to_frame
+from ._outgoing import Body, PublishOptions, to_frame, to_output
 from ._tracing import add_trace_context
 
 if TYPE_CHECKING:
@@ -146,7 +145,7 @@ class Message:
         request. Raises HoldfastError if the new message is invalid or the application has already settled this one.
         """
         check(hasattr(destination, "_prefix"), "the destination must be a handle, such as client.queue(name)")
-        frame = {"to": destination._prefix + destination.name, **to_frame(body, options)}
+        frame = to_output(destination._prefix + destination.name, to_frame(body, options))
         add_trace_context(frame)
         with self._lock:
             check(not self._is_decided, f"publish_on_ack() was called after message {self.id} had been settled")
@@ -185,13 +184,13 @@ def _from_milliseconds(milliseconds: int | None) -> datetime | None:
 
 def parse_delivery(queue: str, frame: Frame) -> Message:
     return Message(
-        body=b64decode(frame["body"]) if frame["type"] == TYPE_BINARY else frame["body"],
+        body=frame["body"],
         id=frame["id"],
         queue=queue,
         key=frame.get("publisherkey"),
         attributes=frame.get("attributes", {}),
         deliveries=frame.get("deliveries", 1),
-        received_at=datetime.fromtimestamp(frame["recdat"], UTC),
+        received_at=datetime.fromtimestamp(frame["received_ms"] / 1000, UTC),
         sequence_number=frame.get("sequence_number"),
         kind=frame.get("kind"),
         subject=frame.get("topic"),

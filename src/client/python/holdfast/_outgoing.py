@@ -4,14 +4,14 @@ from base64 import b64encode
 from collections.abc import Mapping
 from typing import Any, Literal, TypedDict, Unpack
 
-from ._connection import Frame, to_json
+from ._batch import TYPE_BINARY, Frame, to_json
 from ._errors import Code, HoldfastError, check
 from ._options import Duration, to_whole_seconds
 
 MAX_MESSAGE_BYTES = 1024 * 1024
 # A bound for the other options. It exceeds every limit of the server, which reports the precise rule.
 MAX_OPTION_BYTES = 1024
-TYPE_BINARY = 2
+LABELS = {"publisherkey", "dedupid", "kind", "topic"}
 WIRE_NAMES = {"key": "publisherkey", "dedup_id": "dedupid", "subject": "topic"}
 
 Body = str | bytes | dict[str, Any] | list[Any]
@@ -56,36 +56,51 @@ class Outgoing:
 
 
 def to_frame(body: Body, options: PublishOptions) -> Frame:
-    """Returns the publish request without a sequence number. Raises HoldfastError if the message is invalid."""
-    unknown = options.keys() - PublishOptions.__optional_keys__
-    check(not unknown, f"unknown publish option: {', '.join(sorted(unknown))}")
+    """Returns the publish request, whose body is str or bytes. Raises HoldfastError if the message is invalid."""
     try:
-        return _to_frame(body, options)
+        return _to_frame(body, _to_fields(options) if options else {})
     except (TypeError, ValueError) as cause:
         raise HoldfastError(Code.INVALID, f"cannot encode the message: {cause}") from cause
 
 
-def _to_frame(body: Body, options: PublishOptions) -> Frame:
+def to_output(to: str, frame: Frame) -> Frame:
+    """Returns a request from to_frame() in the JSON form that an output of an ack needs."""
+    if isinstance(frame["body"], str):
+        return {"to": to, **frame}
+    return {"to": to, **frame, "body": b64encode(frame["body"]).decode(), "type": TYPE_BINARY}
+
+
+def _to_fields(options: PublishOptions) -> Frame:
+    if unknown := options.keys() - PublishOptions.__optional_keys__:
+        raise HoldfastError(Code.INVALID, f"unknown publish option: {', '.join(sorted(unknown))}")
     frame: Frame = {WIRE_NAMES.get(name, name): value for name, value in options.items() if value is not None}
     attributes = dict(frame.pop("attributes", {}))
     if traceparent := frame.pop("traceparent", None):
         attributes["traceparent"] = traceparent
-    for name in frame.keys() & {"delay", "ttl"}:
-        frame[name] = to_whole_seconds(name, frame[name])
     for name, value in frame.items():
-        check(len(to_json(value).encode()) <= MAX_OPTION_BYTES, f"the option {name} is too long")
-
-    if isinstance(body, dict | list):
-        body = to_json(body)
-        attributes.setdefault("content-type", "application/json")
-    check(isinstance(body, str | bytes), f"the body must be str, bytes, dict or list, not {type(body).__name__}")
-    size = len(body.encode() if isinstance(body, str) else body)
-    for name, value in attributes.items():
-        check(isinstance(name, str) and isinstance(value, str), f"the attribute {name!r} must be a string")
-        size += len(name.encode()) + len(value.encode())
-    check(size <= MAX_MESSAGE_BYTES, f"the message has {size} bytes, and the maximum is 1 MiB", Code.TOO_LARGE)
-
-    frame.update({"body": body} if isinstance(body, str) else {"body": b64encode(body).decode(), "type": TYPE_BINARY})
+        if name in LABELS:
+            check(isinstance(value, str), f"the option {name} must be a string")
+            check(len(value.encode()) <= MAX_OPTION_BYTES, f"the option {name} is too long")
+        elif name in ("delay", "ttl"):
+            frame[name] = to_whole_seconds(name, value)
+        else:
+            check(type(value) is not bool and isinstance(value, int), f"the option {name} must be an integer")
     if attributes:
         frame["attributes"] = attributes
+    return frame
+
+
+def _to_frame(body: Body, frame: Frame) -> Frame:
+    if isinstance(body, (dict, list)):
+        body = to_json(body)
+        frame.setdefault("attributes", {}).setdefault("content-type", "application/json")
+    elif not isinstance(body, (str, bytes)):
+        raise HoldfastError(Code.INVALID, f"the body must be str, bytes, dict or list, not {type(body).__name__}")
+    size = len(body.encode() if isinstance(body, str) else body)
+    for name, value in frame.get("attributes", {}).items():
+        check(isinstance(name, str) and isinstance(value, str), f"the attribute {name!r} must be a string")
+        size += len(name.encode()) + len(value.encode())
+    if size > MAX_MESSAGE_BYTES:
+        raise HoldfastError(Code.TOO_LARGE, f"the message has {size} bytes, and the maximum is 1 MiB")
+    frame["body"] = body
     return frame

@@ -2,6 +2,9 @@
 
 The publisher stores every publish until its reply arrives, and resends the unconfirmed publishes in order after each
 login. The producer id and the sequence numbers let the server recognize a publish that it has already stored.
+
+The connection's writing task sends all publishes that are pending when it runs. Batches therefore grow with the load,
+and a single publish waits for nothing.
 """
 
 import asyncio
@@ -10,9 +13,9 @@ from collections import OrderedDict
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
 
-from ._connection import Connection, Frame, to_json
+from ._batch import MAX_BATCH_BYTES, MAX_BATCH_ENTRIES, Frame, encode_publish, encode_publishes
+from ._connection import Connection
 from ._errors import Code, HoldfastError, PublishManyError
 from ._options import to_seconds
 from ._outgoing import Body, Outgoing, PublishOptions, to_frame
@@ -24,9 +27,9 @@ OUTCOME_FORGOTTEN = 219
 UNCERTAIN_REASON = "the message may or may not be stored: the server can no longer check a retry"
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class _Entry:
-    text: str
+    data: bytes  # from encode_publish()
     result: asyncio.Future[str]
     seq: int
     is_durable: bool
@@ -51,6 +54,8 @@ class Publisher:
         self._slots = asyncio.Semaphore(cluster.options.max_pending)  # its waiters continue in order of arrival
         self._is_idle = asyncio.Event()
         self._is_idle.set()
+        self._in_flight = 0  # the number of publishes that wait for a reply on the connection
+        self._added_bytes = 0  # the size of the publishes that were submitted since the last batch was sent
         self._is_closed = False
         self._producer_id = ""
         self._last_seq = 0
@@ -66,11 +71,9 @@ class Publisher:
         frame = to_frame(body, options)
         await self._acquire_slot(deadline)
         self._last_seq += 1
-        entry = _Entry("", self._loop.create_future(), self._last_seq, frame.get("durability") != 0)
+        entry = _Entry(b"", self._loop.create_future(), self._last_seq, frame.get("durability") != 0)
         trace_publish(self._name, frame, entry.result)
-        if entry.is_durable:
-            frame.update(producerseq=entry.seq, producerack=self._replied_seq)
-        entry.text = to_json(frame)
+        entry.data = encode_publish(frame, entry.seq if entry.is_durable else 0)
         if math.isfinite(deadline):
             entry.timer = self._loop.call_at(deadline, lambda: entry.fail(*self._timeout_error(entry.was_sent)))
         entry.result.add_done_callback(lambda _: self._forget(entry))
@@ -79,7 +82,16 @@ class Publisher:
         if not self._reconnector:
             self._reconnector = Reconnector(self._cluster, self._path, self)
             self._reconnector.done.add_done_callback(self._on_stopped)
-        self._send()
+        self._send_soon()
+        self._added_bytes += len(entry.data)
+        if self._added_bytes >= MAX_BATCH_BYTES:
+            # A loop of submit() calls would otherwise keep the writing task from running until max_pending is reached.
+            self._added_bytes = 0
+            try:
+                await asyncio.sleep(0)
+            except asyncio.CancelledError:
+                entry.result.cancel()
+                raise
         return entry.result
 
     async def publish_many(
@@ -135,7 +147,7 @@ class Publisher:
         return None
 
     def login(self) -> Frame:
-        return {"role": "publisher", "queuetype": "distribute", "extended": True, "producerid": self._producer_id}
+        return {"role": "publisher", "producerid": self._producer_id}
 
     def logged_in(self, connection: Connection, reply: Frame) -> None:
         if reply["producerid"] != self._producer_id:
@@ -144,18 +156,23 @@ class Publisher:
                     entry.fail(Code.UNCERTAIN, UNCERTAIN_REASON)
         self._producer_id = reply["producerid"]
         self._connection = connection
-        self._send()
+        connection.before_write = self._send_batch
+        self._send_soon()
 
     def lost(self, error: HoldfastError) -> None:
         self._connection = None
         self._unsent = OrderedDict(self._pending)
+        self._in_flight = 0
 
     async def _acquire_slot(self, deadline: float) -> None:
-        try:
-            async with asyncio.timeout_at(deadline if self._slots.locked() else None):
-                await self._slots.acquire()
-        except TimeoutError:
-            raise HoldfastError(*self._timeout_error(was_sent=False)) from None
+        if not self._slots.locked():
+            await self._slots.acquire()
+        else:
+            try:
+                async with asyncio.timeout_at(deadline):
+                    await self._slots.acquire()
+            except TimeoutError:
+                raise HoldfastError(*self._timeout_error(was_sent=False)) from None
         if self._is_closed:
             self._slots.release()
             raise HoldfastError(Code.CLOSED, "the client is closed")
@@ -172,15 +189,34 @@ class Publisher:
         for entry in self._pending:
             entry.fail(error.code, error.reason)
 
-    def _send(self) -> None:
-        while self._connection and self._unsent and len(self._pending) - len(self._unsent) < MAX_IN_FLIGHT:
-            entry, _ = self._unsent.popitem(last=False)
+    def _send_soon(self) -> None:
+        if self._connection and self._unsent:
+            self._connection.wake_writer()
+
+    def _send_batch(self) -> None:
+        if not self._connection:
+            return
+        entries: list[_Entry] = []
+        size, max_count = 0, min(MAX_BATCH_ENTRIES, MAX_IN_FLIGHT - self._in_flight)
+        while self._unsent and len(entries) < max_count and size < MAX_BATCH_BYTES:
+            entry = next(iter(self._unsent))
+            if entries and len(entry.data) > MAX_BATCH_BYTES:
+                break  # this publish needs a batch of its own
+            del self._unsent[entry]
             if not entry.result.done():
                 entry.was_sent = True
-                self._connection.request(entry.text, partial(self._on_reply, entry))
+                entries.append(entry)
+                size += len(entry.data)
+        if entries:
+            self._in_flight += len(entries)
+            self._added_bytes = 0
+            batch = encode_publishes([entry.data for entry in entries], self._replied_seq)
+            self._connection.request_batch(batch, entries, self._on_reply)
 
     def _on_reply(self, entry: _Entry, reply: Frame) -> None:
         self._replied_seq = entry.seq
+        self._in_flight -= 1
+        self._send_soon()
         if reply.get("code") == OUTCOME_FORGOTTEN:
             entry.fail(Code.UNCERTAIN, UNCERTAIN_REASON)
         elif "code" in reply:
@@ -196,7 +232,6 @@ class Publisher:
         self._slots.release()
         if not self._pending:
             self._is_idle.set()
-        self._send()
 
 
 async def _result_or_error(outcome: asyncio.Future[str] | HoldfastError) -> str | HoldfastError:

@@ -15,12 +15,14 @@ import time
 from typing import Any, Protocol
 from urllib.parse import quote
 
-from ._connection import Connection, Frame, to_json
+from ._batch import Frame, to_json
+from ._connection import Connection
 from ._errors import Code, HoldfastError
 from ._options import VERSION, Event, Options, logger
 from ._threads import resolve
 
 CONTROL_PATH = "$control"
+MODE: Frame = {"queuetype": "distribute", "extended": True, "batch": True}  # in the login of a publisher or consumer
 MIN_BACKOFF_SECS = 0.1
 MAX_BACKOFF_SECS = 3.0
 RESUME_BACKOFF_SECS = 0.5  # the delay after a refused resume is short, because the refusal shows that the node is up
@@ -179,12 +181,16 @@ class Reconnector:
 
     def _log_in(self) -> None:
         assert self._connection
-        self._connection.request(to_json({**self._cluster.credentials, **self._role.login()}), self._on_login_reply)
+        login = {**self._cluster.credentials, **(MODE if self._queue else {}), **self._role.login()}
+        self._connection.request(to_json(login), self._on_login_reply)
 
     def _on_login_reply(self, reply: Frame) -> None:
         assert self._connection and self._outage_timer
         if "code" in reply:
             self._connection.end(HoldfastError(reply["code"], reply["reason"]))
+            return
+        if self._queue and not reply.get("batch"):
+            self._connection.end(HoldfastError(Code.INVALID, f"{self._connection.url} does not support batches"))
             return
         self._outage_timer.cancel()
         self._outage_timer = None

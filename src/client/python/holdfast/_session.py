@@ -13,7 +13,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Protocol
 
-from ._connection import Connection, Frame, to_json
+from ._batch import MAX_BATCH_ENTRIES, Frame, encode_acks, to_json
+from ._connection import Connection
 from ._errors import HoldfastError
 from ._message import ACK, UNSEEN, CancelReason, Message, Retry, parse_delivery, settlement_for
 from ._options import Event, logger
@@ -77,6 +78,7 @@ class Session:
         self._resume_until = 0.0  # if a resume is rejected after this time, the session is abandoned
         self._deliveries: dict[str, Delivery] = {}
         self._unsent: list[Delivery] = []  # settled deliveries that wait for flush()
+        self._acks: list[Delivery] = []  # the consecutive acks that will share a batch
         self._capacity = 0  # the last value that was sent
         self._pending_capacity_requests = 0
         # True while the server resends the in-flight messages after a resume. Settlements wait, because the resent
@@ -122,6 +124,7 @@ class Session:
             unsent, self._unsent = self._unsent, []
             for delivery in unsent:
                 self._send_settlement(delivery)
+            self._send_acks()
 
     def finish(self) -> None:
         """Logs out if that is possible now. The owner repeats the call after each wake()."""
@@ -137,7 +140,7 @@ class Session:
     def login(self) -> Frame:
         self._capacity = self._owner.capacity()
         resume = {"sessionid": self._session_id, "replay": True} if self._session_id else {}
-        return {"role": "subscriber", "queuetype": "distribute", "extended": True, "capacity": self._capacity, **resume}
+        return {"role": "subscriber", "capacity": self._capacity, **resume}
 
     def logged_in(self, connection: Connection, reply: Frame) -> None:
         self._connection = connection
@@ -218,6 +221,12 @@ class Session:
             return
         assert delivery.settlement
         delivery.redelivery = None
+        if delivery.settlement is ACK and not delivery.transaction:
+            self._acks.append(delivery)
+            if len(self._acks) == MAX_BATCH_ENTRIES:
+                self._send_acks()
+            return
+        self._send_acks()  # the settlements reach the server in the order in which they were made
         if delivery.transaction:
             self._send_transaction(self._connection, delivery.transaction)
             return
@@ -225,6 +234,12 @@ class Session:
         self._connection.request(text, partial(self._on_settlement_reply, delivery))
         if delivery.settlement is UNSEEN:
             self._forget(delivery)  # any further delivery of this message needs a handler, even a replay
+
+    def _send_acks(self) -> None:
+        acks, self._acks = self._acks, []
+        if acks and self._connection:
+            batch = encode_acks([delivery.message.id for delivery in acks])
+            self._connection.request_batch(batch, acks, self._on_settlement_reply)
 
     def _send_transaction(self, connection: Connection, transaction: Transaction) -> None:
         """Sends the request at most once on each connection.
@@ -264,6 +279,7 @@ class Session:
         if code == CANNOT_BE_DEAD_LETTER:
             delivery.settlement = ACK
             self._send_settlement(delivery)
+            self._send_acks()
         elif code not in (0, NOT_IN_FLIGHT):
             self._on_failure(reply)
         elif self._is_tracked(delivery):

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from ._connection import Frame
+from ._batch import Frame
 from ._errors import HoldfastError
 from ._options import VERSION
 
