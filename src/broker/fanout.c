@@ -50,10 +50,64 @@ prefetch_after(const struct topic *t, uint32_t index)
     }
 }
 
+/* Returns the rate limit (broker/filter_pace.h) of the tenant that pays for evaluating the
+ * subscription's filter, or NULL if the publisher pays.
+ *
+ * A JMS subscriber needs only the consume permission, so it must not be able to throttle the
+ * publishers. The subscriber can pay only if the topic has an archive, where the messages wait while
+ * the subscriber exceeds its rate limit. */
+static uint64_t *
+subscriber_pace(const struct subscription *sub)
+{
+    return sub->fields.options.language == FILTER_JMS_SELECTOR &&
+                   sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0 &&
+                   sub->queue != NULL && name_is_subscriber(sub->fields.queue)
+               ? &sub->queue->tenant->archive_filter_pace_ns
+               : NULL;
+}
+
+/* Returns true if the subscription must fall behind, because its tenant exceeds its rate limit. */
+static bool
+is_out_of_pace(const struct broker *b, const struct subscription *sub)
+{
+    const uint64_t *pace_ns = subscriber_pace(sub);
+    return pace_ns != NULL && filter_pace_wait_ms(*pace_ns, b->clock.mono_ms) > 0;
+}
+
+/* Evaluates the subscription's filter, and adds the work to view->steps unless a JMS subscriber
+ * pays for it. Also returns true if is_out_of_pace() prevents the evaluation, so that
+ * leave_full_ones_behind() then handles the subscription. */
+static bool
+matches_filter(const struct broker *b,
+               struct subscription *sub,
+               struct filter_view *view)
+{
+    const struct predicate *p =
+        sub->is_compiled ? sub->predicate : subscription_predicate(sub);
+    uint64_t *pace_ns = subscriber_pace(sub);
+    if (pace_ns == NULL || view->is_exhausted)
+        return predicate_matches(p, view);
+    if (is_out_of_pace(b, sub))
+        return true;
+    uint64_t publisher_steps = view->steps;
+    view->steps = 0;
+    bool is_match = predicate_matches(p, view);
+    filter_pace_charge(pace_ns, b->clock.mono_ms,
+                       excess_u64(view->steps, FREE_STEPS_PER_SUBSCRIPTION));
+    if (view->is_exhausted) {
+        /* The view may have decoded only a part of the message. */
+        struct message_source source = view->source;
+        filter_view_fini(view);
+        filter_view_init(view, source);
+    }
+    view->steps = publisher_steps;
+    return is_match;
+}
+
 /* Evaluates a message against the filter of each subscription that is not behind the
- * topic, and stores the results in lq->matches. Returns the work done, in the steps of
- * filter/view.h. A value above FILTER_STEPS_MAX means that the evaluation stopped early
- * and lq->matches is incomplete. */
+ * topic, and stores the results in lq->matches. Returns the work for which the publisher
+ * pays, in the steps of filter/view.h. A value above FILTER_STEPS_MAX means that the
+ * evaluation stopped early and lq->matches is incomplete. */
 static uint64_t
 match_filters(const struct broker *b,
               struct leader_queue *lq,
@@ -75,10 +129,7 @@ match_filters(const struct broker *b,
         prefetch_after(t, i);
         if (sub->fields.position.is_behind)
             continue;
-        if (predicate_matches(sub->is_compiled ? sub->predicate
-                                               : subscription_predicate(sub),
-                              &view) &&
-            !subscriber_rejects_publisher(b, sub))
+        if (matches_filter(b, sub, &view) && !subscriber_rejects_publisher(b, sub))
             lq->matches[sub->fields.slot / 8] |= (uint8_t)(1u << sub->fields.slot % 8);
     }
     uint64_t steps = view.steps;
@@ -189,8 +240,8 @@ fanout_max_bytes(const struct queue *topic, unsigned count)
            (uint64_t)count * (BATCH_RECORD_FIXED_BYTES + MATCHES_BYTES);
 }
 
-/* Marks the subscriptions that would receive the message but have a full queue as behind, so
- * that they catch up from the archive later. Returns the message's position in the delivery
+/* Marks the subscriptions that would receive the message but have a full queue or a used-up pace
+ * as behind, so that they catch up from the archive later. Returns the message's position in the delivery
  * order, which is after all earlier messages of the queues that receive it now. */
 static uint64_t
 leave_full_ones_behind(struct broker *b, const struct leader_queue *lq)
@@ -204,7 +255,8 @@ leave_full_ones_behind(struct broker *b, const struct leader_queue *lq)
         const struct subscription *sub = t->subscriptions[i];
         if (!subscription_is_selected(t, i, lq->matches))
             continue;
-        if (sub->queue == NULL || !has_archive || subscription_has_capacity(b, sub)) {
+        if (sub->queue == NULL || !has_archive ||
+            (subscription_has_capacity(b, sub) && !is_out_of_pace(b, sub))) {
             const struct queue *q = subscription_destination(b->state, sub);
             order = q != NULL && q->next_order > order ? q->next_order : order;
             continue;
