@@ -182,11 +182,14 @@ authz_allow_link(struct broker *b,
     return authz_allow_role(b, credential, queue, role);
 }
 
-/* Returns true if the key may move messages to the named queue. */
+/* Returns true if the key may move messages to the named queue. The queue of a JMS subscriber gets
+ * messages only from its topic, even if a rule of the key matches its name. */
 static bool
 may_move_to(const struct access_key *key, struct slice target)
 {
-    return target.size == 0 || (access_permissions(key, target) & ACCESS_PUBLISH) != 0;
+    return target.size == 0 ||
+           (!name_is_subscriber(target) &&
+            (access_permissions(key, target) & ACCESS_PUBLISH) != 0);
 }
 
 bool
