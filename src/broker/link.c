@@ -12,6 +12,7 @@
 #include "broker/dispatch.h"
 #include "broker/internal.h"
 #include "broker/metadata.h"
+#include "broker/operate.h"
 #include "broker/outbox.h"
 #include "broker/quota.h"
 #include "broker/session.h"
@@ -31,12 +32,21 @@
  * sends them. A requester that never reads its replies must not use up that tenant's
  * quota. */
 #define TEMPORARY_MEMORY_BYTES (64u << 20)
+/* Queue numbers are never reused, and almost any client can create and delete queues with reserved
+ * names at a high rate. Those queues must leave this many numbers to all other queues. */
+#define KEPT_QUEUE_NUMBERS     (1u << 28)
 
 static void
 set_unless_configured(uint64_t *settings, enum setting_id id, uint64_t value)
 {
     if (settings[id] == 0)
         settings[id] = value;
+}
+
+static void
+inherit_limit(uint64_t *settings, const struct queue *topic, enum setting_id id)
+{
+    settings[id] = min_u64(settings[id], topic->settings[id]);
 }
 
 /* Changes the node's defaults into the settings of a queue or topic that a link creates. */
@@ -80,15 +90,24 @@ create_topic(struct broker *b, const struct queue_spec *spec)
 }
 
 unsigned
-link_create(struct broker *b, struct slice name, uint16_t options)
+link_create(struct broker *b,
+            struct slice name,
+            uint16_t options,
+            const struct queue *topic)
 {
     struct queue_spec spec = {
         .name = name, .tier = TIER_STANDARD, .may_be_reserved = true};
     uint64_t batch;
     if (b->has_memory_pressure)
         return FAILURE_NO_MEMORY;
+    if (name_is_reserved(name) && !operate_has_queue_ids(b, KEPT_QUEUE_NUMBERS))
+        return FAILURE_QUEUES;
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
     adjust_settings(name, options, spec.settings);
+    if (topic != NULL) {
+        inherit_limit(spec.settings, topic, SETTING_MAX_MESSAGES);
+        inherit_limit(spec.settings, topic, SETTING_MAX_MESSAGES_MEMORY);
+    }
     if (name_is_topic(name))
         return create_topic(b, &spec);
     enum status status = broker_create_queue(b, &spec, &batch);
@@ -163,7 +182,7 @@ link_create_target(struct broker *b, const struct link_fields *link)
         return FAILURE_NO_QUEUE;
     broker_set_actor(b, &link->actor);
     unsigned code =
-        link_create(b, slice_of(link->name, link->name_size), link->options);
+        link_create(b, slice_of(link->name, link->name_size), link->options, NULL);
     broker_set_actor(b, NULL);
     return code;
 }

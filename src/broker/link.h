@@ -35,8 +35,12 @@ unsigned link_create_target(struct broker *b, const struct link_fields *link);
 
 /* Creates the queue or topic with this stored name, with the settings that suit a link with the
  * given options (rpc/link_options.h). The name may be reserved. The broker's current actor becomes
- * the owner. Returns 0 or an error code. */
-unsigned link_create(struct broker *b, struct slice name, uint16_t options) MUST_USE;
+ * the owner. `topic` is NULL except for a JMS subscriber's queue, which gets at most the
+ * max-messages and max-messages-memory of that topic. Returns 0 or an error code. */
+unsigned link_create(struct broker *b,
+                     struct slice name,
+                     uint16_t options,
+                     const struct queue *topic) MUST_USE;
 
 /* Attaches a link, and creates its queue if that is allowed and necessary. Takes
  * ownership of login and replies to it. */

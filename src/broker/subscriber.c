@@ -5,10 +5,14 @@
 #include "broker/client.h"
 #include "broker/internal.h"
 #include "broker/link.h"
+#include "broker/operate.h"
 #include "broker/outbox.h"
+#include "broker/quota.h"
 #include "broker/temporary.h"
 #include "broker/topics.h"
+#include "queue/access.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 /* The no-local filter of JMS excludes the messages that the subscriber's own AMQP
@@ -120,6 +124,23 @@ check(struct broker *b,
     return p == NULL ? FAILURE_TOPIC_FILTER : 0;
 }
 
+/* Checks that the current actor leaves some of the topic's subscriptions to other tenants. An
+ * explicit max-queues quota replaces this rule. Returns 0 or an error code. */
+static unsigned
+admit_share(const struct broker *b, const struct topic *t)
+{
+    struct tenant *creator = operate_creator(b);
+    uint64_t own = 0;
+    if (creator == NULL || quota_limit(&creator->quotas, QUOTA_QUEUES) != QUOTA_AUTO)
+        return 0;
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        own += t->subscriptions[i]->tenant == creator;
+    return own == 0 || quota_allows(QUOTA_AUTO, own, 1,
+                                    LIMIT_SUBSCRIPTIONS - t->subscription_count)
+               ? 0
+               : quota_reject(creator, QUOTA_QUEUES, 1);
+}
+
 /* Creates the topic if it is missing, and then creates or replaces the queue and its
  * subscription. Returns 0 or an error code. */
 static unsigned
@@ -132,7 +153,12 @@ create(struct broker *b,
     uint64_t batch;
     unsigned code = 0;
     if (state_queue_by_name(b->state, topic) == NULL)
-        code = link_create(b, topic, login->link.options);
+        code = link_create(b, topic, login->link.options, NULL);
+    if (code != 0)
+        return code;
+    const struct queue *source = state_queue_by_name(b->state, topic);
+    if (subscription_find(source, name) == NULL)
+        code = admit_share(b, source->topic);
     if (code != 0)
         return code;
     const struct queue *old = state_queue_by_name(b->state, name);
@@ -140,10 +166,10 @@ create(struct broker *b,
         return FAILURE_NO_DISK_SPACE;
     if (old != NULL)
         (void)!broker_delete_queue(b, name, &batch);
-    code = link_create(b, name, login->link.options);
+    code = link_create(b, name, login->link.options, source);
     if (code != 0)
         return code;
-    code = broker_bind(b, state_queue_by_name(b->state, topic), name, options, 0);
+    code = broker_bind(b, source, name, options, 0);
     if (code != 0)
         (void)!broker_delete_queue(b, name, &batch);
     return code;
@@ -190,4 +216,19 @@ subscriber_look_up(const struct broker *b, struct login_fields *login)
     login->node.address_size = (uint16_t)topic.size;
     memcpy(login->node.address, topic.data, topic.size);
     return 0;
+}
+
+bool
+subscriber_unbind_orphan(struct broker *b, const struct queue *q)
+{
+    struct slice name = slice_from_text(q->name);
+    if (!name_is_durable(name) || name.size < UUID_TEXT_SIZE ||
+        q->subscription_count == 0)
+        return false;
+    /* The key's number is the first group of digits in the UUID at the end of the name. */
+    uint32_t key = (uint32_t)strtoul(q->name + name.size - UUID_TEXT_SIZE, NULL, 16);
+    if (key < KEY_FIRST || access_find_number(b->state, key) != NULL)
+        return false;
+    broker_unbind(b, subscription_first_of(b->state, name));
+    return true;
 }

@@ -16,6 +16,7 @@
 struct broker;
 struct client;
 struct leader_queue;
+struct queue;
 struct subscription;
 
 /* Finds or creates the queue for a NODE_SUBSCRIBE login, and leaves its name in link.name of the
@@ -32,6 +33,10 @@ unsigned subscriber_prepare(struct broker *b, struct request *login) MUST_USE;
  * Returns 0, or FAILURE_NO_SUBSCRIPTION if there is no such subscriber. */
 unsigned subscriber_look_up(const struct broker *b,
                             struct login_fields *login) MUST_USE;
+/* Deletes the subscription of a durable subscriber whose access key no longer exists, and returns
+ * true in that case. No client can reach such a subscriber again. Its queue remains until it is
+ * empty, so that an operator can still move its messages. q may be any queue. */
+bool subscriber_unbind_orphan(struct broker *b, const struct queue *q);
 /* Returns true if the queue has a consumer on a responsive node, other than `except`, which may be
  * NULL. */
 bool subscriber_has_consumers(const struct leader_queue *lq,

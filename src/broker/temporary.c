@@ -92,7 +92,7 @@ temporary_create(struct broker *b, struct request *login)
     struct slice name = slice_of(link->name, link->name_size);
     node->address_size = (uint16_t)name_plain(name).size;
     memcpy(node->address, name_plain(name).data, node->address_size);
-    return link_create(b, name, link->options);
+    return link_create(b, name, link->options, NULL);
 }
 
 /* --- Lifetimes --- */
@@ -164,6 +164,8 @@ void
 temporary_check(struct broker *b, struct leader_queue *lq)
 {
     uint64_t batch;
+    if (b->expired < TICK_EXPIRED_MAX && subscriber_unbind_orphan(b, lq->queue))
+        b->expired += DELETION_COST;
     bool has_ended = temporary_has_ended(b, lq);
     timer_set(b, &lq->timers[TIMER_LIFETIME],
               b->clock.time_ms + (has_ended ? 1 : CHECK_MS));

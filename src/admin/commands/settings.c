@@ -31,13 +31,16 @@
 #define OF_PUBLISHES                                                                   \
     (BIT(DELAY_SECS) | BIT(MAX_MESSAGE_BYTES) | BIT(DEFAULT_DURABILITY) |              \
      BIT(CONTENT_DEDUP) | BIT(DEDUP_WINDOW_SECS))
+/* The limits that a topic passes on to the queues of its JMS subscribers. */
+#define OF_SUBSCRIBERS (BIT(MAX_MESSAGES) | BIT(MAX_MESSAGES_MEMORY))
 
 bool
 command_has_setting(enum queue_kind kind, enum setting_id id)
 {
     static const uint64_t settings[] = {
         [KIND_QUEUE] = ~(OF_ARCHIVES | OF_DAYS),
-        [KIND_TOPIC] = OF_ARCHIVES | OF_CONNECTIONS | OF_HISTORY | OF_PUBLISHES,
+        [KIND_TOPIC] =
+            OF_ARCHIVES | OF_CONNECTIONS | OF_HISTORY | OF_PUBLISHES | OF_SUBSCRIBERS,
         [KIND_SUBSCRIPTION] = ~(OF_ARCHIVES | OF_PLAIN_QUEUES),
         [KIND_DLQ] = ~(OF_ARCHIVES | OF_DAYS | OF_PLAIN_QUEUES),
     };

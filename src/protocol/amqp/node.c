@@ -70,7 +70,8 @@ put_shown(char *at, struct slice text, size_t max_bytes)
 }
 
 /* Stores the name of a durable or shared subscriber's queue in `fields`. The final digest makes the
- * name unique. The texts before it only help operators to recognize the queue. */
+ * name unique. It begins with the number of the access key, so that the broker notices when that key
+ * is deleted. The texts before the digest only help operators to recognize the queue. */
 static void
 name_subscriber(const struct amqp *a,
                 const struct amqp_attach *attach,
@@ -89,6 +90,7 @@ name_subscriber(const struct amqp *a,
     if (bar != NULL && (is_global || (capabilities & AMQP_CAP_SHARED)))
         name.size = (size_t)(bar - name.data);
     struct uuid digest = amqp_digest(a, is_global ? NULL : &a->container, name);
+    put_u32(digest.b, __builtin_bswap32(fields->key));
     char *at = mempcpy(fields->name, prefix, strlen(prefix));
     at = put_shown(at, slice_from_text(is_global ? "global" : a->client_name),
                    SHOWN_CLIENT_BYTES);
