@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { after, afterEach, before, test } from "node:test";
 import rhea from "rhea";
 import { Connection } from "./amqp.mjs";
-import { Cluster, until } from "./lib.mjs";
+import { Client, Cluster, until } from "./lib.mjs";
+import { HttpConnection, outcome, smqRequest, sqsRequest } from "./sqs_smq.mjs";
 
 const SOLE = { desired_capabilities: ["sole-connection-for-container"] };
 const NO_LOCAL = { "no-local": rhea.types.wrap_described([], 0x468c00000003) };
@@ -189,6 +190,83 @@ test("a shared subscriber cannot be changed or deleted while it has another cons
   for (const consumer of consumers) await detach(consumer);
   assert.match(await unsubscribe(), /without an error/);
   await deleted("_amqp.durable.global.");
+});
+
+// --- Isolation of tenants ---
+
+test("no other protocol can consume from a reserved queue or add messages to a subscriber's queue", async () => {
+  const owner = await open({ key: alice, container_id: "private" });
+  const replies = await temporary(owner);
+  const subscriber = await durable(owner, "news9", "d");
+  const queue = queueNames().find((name) => name.startsWith("_amqp.durable.private."));
+  await replies.send({ body: "reply" });
+  await publish(owner, topic("news9"), "news");
+  const { secret } = ctl("key", "create", "wildcard", "--allow", "*:publish,consume", "--allow", "own:admin");
+  const key = { id: "wildcard", secret };
+  const sqs = async (action, request) => outcome(await HttpConnection.once(follower.sqs, sqsRequest(key, action, request)));
+  const url = (name) => `http://localhost/0/${name}`;
+  const logIn = async (name, role, queuetype) => {
+    const client = await Client.open(new URL(name, follower.url), cluster.ca);
+    const reply = await client.ask({ username: key.id, password: secret, role, queuetype, capacity: 1 });
+    await client.drop();
+    return reply.code;
+  };
+
+  for (const name of [replies.address, queue]) {
+    assert.match(await sqs("ReceiveMessage", { QueueUrl: url(name) }), /^403/);
+    assert.match(outcome(await HttpConnection.once(follower.sqs, smqRequest(key, "GET", `/queues/${name}/messages`))), /^40[03]/);
+    for (const queuetype of ["distribute", "copy"]) assert.ok([660, 691].includes(await logIn(name, "subscriber", queuetype)));
+  }
+  assert.equal(await logIn(queue, "publisher", "distribute"), 660);
+  assert.match(await sqs("SendMessage", { QueueUrl: url(queue), MessageBody: "forged" }), /^403/);
+  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: `arn:aws:sqs:local:000000000000:${queue}`, maxReceiveCount: 1 });
+  assert.match(await sqs("CreateQueue", { QueueName: "own", Attributes: { RedrivePolicy } }), /^403/);
+  assert.deepEqual([await drained(await consume(owner, replies.address)), await drained(subscriber)], [["reply"], ["news"]]);
+});
+
+test("a durable subscriber stops collecting messages when its key is deleted", async () => {
+  const [leaving, staying] = [await open({ key: newKey("leaving", "news*:consume"), container_id: "leaving" }), await open({ key: bob })];
+  await detach(await durable(leaving, "news10", "d"));
+  const subscriber = await durable(staying, "news10", "d");
+  const queue = queueNames().find((name) => name.startsWith("_amqp.durable.leaving."));
+  await publish(staying, topic("news10"), "before");
+  ctl("key", "delete", "leaving", "--yes");
+  newKey("leaving", "news*:consume"); // A new key with the same id cannot reach the subscriber either.
+  await until(() => ctl("subscription", "list").subscriptions.every((s) => !JSON.stringify(s).includes(queue)));
+  await publish(staying, topic("news10"), "after");
+  assert.deepEqual(await drained(subscriber), ["before", "after"]);
+  assert.equal(ctl("queue", "show", queue).messages, 1);
+});
+
+test("a subscriber's queue has the limits of its topic", async () => {
+  const connection = await open({ key: alice, container_id: "bounded" });
+  ctl("topic", "create", "news11", "max-messages=2");
+  const subscriber = await durable(connection, "news11", "d");
+  const queue = queueNames().find((name) => name.startsWith("_amqp.durable.bounded."));
+  await publish(await open({ key: bob }), topic("news11"), "1", "2", "3");
+  assert.equal(ctl("queue", "show", queue).messages, 2);
+  for (const body of ["1", "2", "3"]) {
+    const message = await subscriber.receive();
+    assert.equal(message.body, body);
+    message.delivery.accept();
+  }
+
+  const { address } = await temporary(connection, "temporary-topic");
+  await connection.receiver("", { source: { address, capabilities: ["shared"] }, name: "s" });
+  const replies = queueNames().find((name) => name.startsWith("_amqp.sub.bounded."));
+  assert.equal(ctl("queue", "show", replies).settings["max-messages-memory"], 64 << 20);
+});
+
+test("a subscriber's expensive selector does not block a topic that has an archive", async () => {
+  const [hostile, publisher] = [await open({ key: newKey("hostile", "news*:consume") }), await open({ key: bob })];
+  ctl("topic", "create", "news12");
+  // Matching this pattern against the long text takes more than the 5 million steps that one message may use.
+  const expensive = await subscribe(hostile, "news12", { filter: rhea.filter.selector(`text LIKE '%${"_".repeat(3000)}z'`) });
+  const cheap = await subscribe(publisher, "news12", { filter: rhea.filter.selector("text = 'short'") });
+  const message = (body, text) => ({ body, application_properties: { text } });
+  await publish(publisher, topic("news12"), message("long", "a".repeat(6000)), message("short", "short"), message("last", "z".repeat(3001)));
+  assert.deepEqual(await drained(cheap), ["short"]);
+  assert.deepEqual([(await expensive.receive()).body, (await expensive.receive()).body], ["long", "last"]);
 });
 
 // --- Client ids and failures ---

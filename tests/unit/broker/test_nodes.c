@@ -9,6 +9,7 @@
 #include "broker/internal.h"
 #include "queue/access.h"
 #include "queue/events.h"
+#include "queue/topic.h"
 #include "rpc/link_options.h"
 
 #include <string.h>
@@ -214,6 +215,37 @@ START_TEST(a_subscriber_ends_when_its_key_loses_the_topic)
 }
 END_TEST
 
+/* Requests a non-durable subscriber on a link with the given index, and returns the number of the
+ * topic's subscriptions afterwards. */
+static uint32_t
+subscribe_as(enum actor_kind kind, uint32_t client)
+{
+    struct request *r = login_of(1, client, NODE_SUBSCRIBE, SUBSCRIBER_PREFIX);
+    actor_set(&r->login->link.actor, kind, VIA_AMQP, slice_from_text("app"));
+    world_send(&w, r);
+    return find("topics/news")->topic->subscription_count;
+}
+
+START_TEST(one_tenant_cannot_take_all_subscriptions_of_a_topic)
+{
+    const uint32_t share = LIMIT_SUBSCRIPTIONS / 10 * 9;
+    set_rules("news:consume");
+    for (uint32_t i = 1; i <= share; i++)
+        ck_assert_uint_eq(subscribe_as(ACTOR_ANONYMOUS, i), i);
+    ck_assert_uint_eq(subscribe_as(ACTOR_ANONYMOUS, share + 1), share);
+    ck_assert_uint_eq(subscribe_as(ACTOR_KEY, share + 2), share + 1);
+}
+END_TEST
+
+START_TEST(temporary_queues_leave_the_last_queue_numbers_to_ordinary_queues)
+{
+    w.state->next_queue = w.other->next_queue = UINT32_MAX - 1000000;
+    world_send(&w, login_of(1, 1, NODE_TEMPORARY, TEMPORARY_QUEUE_PREFIX));
+    world_send(&w, login_of(2, 1, NODE_NAMED, "orders"));
+    ck_assert_str_eq(drain_output(), "1:602 2:0");
+}
+END_TEST
+
 Suite *
 suite_nodes(void)
 {
@@ -227,6 +259,9 @@ suite_nodes(void)
     tcase_add_test(tc, the_queues_of_a_lost_node_are_deleted_over_several_iterations);
     tcase_add_test(tc, an_idle_durable_subscriber_and_then_its_topic_are_deleted);
     tcase_add_test(tc, a_subscriber_ends_when_its_key_loses_the_topic);
+    tcase_add_test(tc, one_tenant_cannot_take_all_subscriptions_of_a_topic);
+    tcase_add_test(tc,
+                   temporary_queues_leave_the_last_queue_numbers_to_ordinary_queues);
     suite_add_tcase(suite, tc);
     return suite;
 }
