@@ -119,8 +119,9 @@ resident_bytes_left(const struct broker *b,
                            : left;
 }
 
-/* Returns how many more messages and bytes the subscription's queue can accept before it has
- * reached quarters/4 of its limits. */
+/* Returns how many more messages and bytes the subscription's queue can accept
+ * before it reaches a given fill level. The parameter `quarters` gives that level,
+ * so 3 means 75 % of the queue's limits. */
 static struct capacity
 capacity_of(const struct broker *b, const struct subscription *sub, unsigned quarters)
 {

@@ -29,8 +29,9 @@ void connections_init(struct connections *set);
 /* Returns the cluster-wide id of the connection that has the client `conn` on the gateway `origin`.
  * The id is the same under every leader. The connection need not be registered. */
 uint64_t connection_id(const struct broker *b, uint16_t origin, uint64_t conn);
-/* Returns the container digest (node_fields.container) of the connection with this id, or NULL if
- * the connection is not registered. The result is borrowed. */
+/* Returns the hash of the access key and the AMQP container id of the connection
+ * with this id, or NULL if the leader does not track that connection. The result is
+ * borrowed. */
 const struct uuid *connection_container(const struct broker *b, uint64_t id);
 
 /* Registers a connection. Takes ownership of login, and replies to it now or after a wait. The

@@ -91,8 +91,9 @@ scan_queues(struct broker *b)
     p->scan_at_ms = b->clock.mono_ms + b->state->queue_count / 32;
 }
 
-/* Returns the memory that pageable messages may use now. Dedicated queues can take up to half
- * of the budget (broker/subscription_budget.h). */
+/* Returns the memory that pageable messages may use now. The queues that are never
+ * paged out (broker/subscription_budget.h) reduce this budget by their own size, but
+ * by no more than half. */
 static uint64_t
 current_budget_bytes(const struct broker *b)
 {

@@ -197,10 +197,11 @@ resident_at(const struct tree_node *node, const struct scan_selection *s)
                              : CONTAINER_OF(node, struct message, in_ids);
 }
 
-/* Merges the messages of the queue, of the second queue (`also`) and of the scan
- * window. Returns the source whose next message comes first in the direction of the
- * scan, and stores that message's id in *ret_id. Returns SOURCES if no source has
- * another message in the selected range. */
+/* Performs one step of a merge of three sources: the queue, the second queue
+ * (`also`), and the messages that were read from disk (the scan window). Returns the
+ * source whose next message comes first in the direction of the scan, and stores
+ * that message's id in ret_id. Returns the sentinel SOURCES if no source has another
+ * message in the selected range. */
 static enum source
 nearest_source(struct tree_node *const next[SOURCES],
                const struct scan_selection *s,

@@ -1,6 +1,7 @@
-/* Creates topics, and creates, changes and deletes subscriptions. A topic or a dedicated queue is
- * a queue with one additional record. All records of an operation are in one entry, so the
- * operation is atomic on every node. */
+/* Creates topics, and creates, changes and deletes subscriptions. Most of these
+ * operations need several log records. For example, one record creates a queue and a
+ * second one turns it into a topic. All records of an operation are in one Raft log
+ * entry, so the operation is atomic on every node. */
 #include "broker/topics.h"
 
 #include "base/minmax.h"

@@ -99,8 +99,9 @@ struct state {
     uint64_t shared_bytes;
     uint64_t backlog_segments; /* The number of segments of all queues. */
     uint64_t backlog_bytes;    /* The total size of those segments' files. */
-    /* The memory that the messages in dedicated queues use (queue/subscription.h). Shared data
-     * counts once. A deleted queue counts until it is freed. */
+    /* The total memory of the messages in dedicated queues, which are the queues
+     * that the command `subscription create` has created. Shared data counts once. A
+     * deleted queue counts until it is freed. */
     uint64_t dedicated_bytes;
     /* All subscriptions, ordered by the name of their queue and then by their topic's number. */
     struct tree subscriptions;

@@ -120,7 +120,9 @@ subscriptions_deliver(struct state *s,
             add_origin(&copy, topic, envelope);
         blob = blob == NULL ? message_blob_new(&copy, false) : blob_get(blob);
         prepare_copy(&copy, publish, sub, q);
-        /* Several copies can reach one fallback queue, and each needs its own order number. */
+        /* Subscriptions whose own queues are missing may all send their copies to
+         * the same fallback queue. Each copy then needs a distinct position in that
+         * queue's delivery order. */
         copy.order = publish->order + (q == sub->queue ? 0 : ++fallbacks);
         struct message *m = queue_publish(s, q, &copy, blob);
         if (waits_cb != NULL)

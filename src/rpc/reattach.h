@@ -45,8 +45,9 @@ struct sent_message {
     uint64_t number; /* The delivery's sequence number for this client, from 1. */
 };
 
-/* A new leader learns the ids of this many messages that an AMQP link has most recently returned
- * with undeliverable-here, so that it does not deliver them to that link again. */
+/* The maximum number of message ids that an AMQP link reports to a new leader as
+ * undeliverable-here. The link reports the most recent ones, so that the leader does
+ * not deliver those messages to it again. */
 #define REATTACH_EXCLUSIONS_MAX 64
 struct recent_exclusions {
     uint32_t count;

@@ -248,7 +248,9 @@ struct amqp {
     uint32_t
         desired_capabilities; /* The AMQP_CAP_* bits from the client's open frame. */
     struct uuid container;    /* See node_fields.container. */
-    bool is_registered;       /* True once the connection has sent its registration. */
+    /* True once this connection has asked the leader to track it, for example to
+     * keep its JMS client id unique (broker/connection.h). */
+    bool is_registered;
     bool is_duplicate;        /* True if the leader has rejected the container id. */
     uint32_t max_frame_bytes; /* The size limit for frames to the client. */
     /* The interval between heartbeats to the client, or 0 if the client does not want
