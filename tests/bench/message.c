@@ -1,7 +1,7 @@
 /* Measures the cost of each processing stage of a message, in one thread without TLS or
  * system calls.
  *
- *   bench-message [COUNT [WAITING]]
+ *   bench-message [--batch] [COUNT [WAITING]]
  *
  * COUNT messages (default 200000) of 1 KiB are published and acknowledged in groups of
  * GROUP, as in the event loop of a busy node. WAITING (default 0) other messages form a
@@ -9,9 +9,13 @@
  * a separate function named stage_NAME that is never inlined, so that
  * tests/bench/instructions can count its instructions.
  *
+ * With --batch, the publishes and the acks of a group are each one binary message of the batch
+ * extension.
+ *
  * The broker runs as the leader. The apply stages are the work of each follower. */
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "protocol/websocket/batch.h"
 #include "protocol/websocket/frame.h"
 #include "protocol/websocket/reply.h"
 #include "protocol/websocket/request.h"
@@ -58,13 +62,15 @@ static const char *const stage_names[STAGE_COUNT] = {
 };
 
 struct bench {
+    bool uses_batches;
     struct world world;
     struct request_parser *parser;
     struct ws_codec *codec;
     struct ws_decoder decoders[3]; /* Indexed by connection. */
     struct bytes in;               /* Masked frames, as read from a socket. */
     struct slice payloads[GROUP];
-    struct request *requests[GROUP];
+    struct mail_list requests;
+    struct bytes batch; /* The batch that the client is building. */
     struct blob *entries[GROUP];
     size_t entry_count;
     struct mail_list out;
@@ -96,12 +102,15 @@ fail(const char *what)
 /* --- Client input, which is not measured --- */
 
 static void
-put_masked(struct bytes *out, struct slice text)
+put_masked(struct bytes *out, enum ws_opcode opcode, struct slice text)
 {
     static const uint8_t mask[4] = {0x3a, 0x91, 0xc4, 0x57};
-    bytes_put_u8(out, 0x81);
+    bytes_put_u8(out, (uint8_t)(0x80 | opcode));
     if (text.size < 126) {
         bytes_put_u8(out, (uint8_t)(0x80 | text.size));
+    } else if (text.size > UINT16_MAX) {
+        bytes_put_u8(out, 0x80 | 127);
+        bytes_put_u64be(out, text.size);
     } else {
         bytes_put_u8(out, 0x80 | 126);
         bytes_put_u8(out, (uint8_t)(text.size >> 8));
@@ -114,23 +123,50 @@ put_masked(struct bytes *out, struct slice text)
 }
 
 static void
+make_batch(struct bench *b, enum ws_batch_kind kind)
+{
+    ws_batch_begin(&b->batch, kind);
+    ws_batch_count(b->batch.data, GROUP);
+    if (kind == WS_BATCH_ACKS)
+        bytes_put(&b->batch, b->ids, sizeof b->ids);
+    else
+        bytes_put_u64(&b->batch, 0);
+    for (int i = 0; kind == WS_BATCH_PUBLISHES && i < GROUP; i++) {
+        bytes_put_u16(&b->batch, WS_BATCH_DURABILITY);
+        bytes_put_u32(&b->batch, BODY);
+        bytes_put_u8(&b->batch, 1);
+        memset(bytes_extend(&b->batch, BODY), 'x', BODY);
+    }
+    put_masked(&b->in, WS_BINARY, slice_of(b->batch.data, b->batch.size));
+    bytes_clear(&b->batch);
+}
+
+static void
 make_publishes(struct bench *b)
 {
     bytes_clear(&b->in);
+    if (b->uses_batches) {
+        make_batch(b, WS_BATCH_PUBLISHES);
+        return;
+    }
     for (int i = 0; i < GROUP; i++)
-        put_masked(&b->in, slice_from_text(b->publish));
+        put_masked(&b->in, WS_TEXT, slice_from_text(b->publish));
 }
 
 static void
 make_acks(struct bench *b)
 {
     bytes_clear(&b->in);
+    if (b->uses_batches) {
+        make_batch(b, WS_BATCH_ACKS);
+        return;
+    }
     for (size_t i = 0; i < b->id_count; i++) {
         char id[UUID_TEXT_SIZE + 1] = "";
         char text[UUID_TEXT_SIZE + 32];
         uuid_format(&b->ids[i], id);
         (void)snprintf(text, sizeof text, "{\"id\":\"%s\",\"ack\":1}", id);
-        put_masked(&b->in, slice_from_text(text));
+        put_masked(&b->in, WS_TEXT, slice_from_text(text));
     }
 }
 
@@ -140,7 +176,7 @@ static inline void
 unframe(struct bench *b, int conn)
 {
     size_t at = 0;
-    for (int i = 0; i < GROUP; i++) {
+    for (int i = 0; at < b->in.size; i++) {
         size_t used;
         struct ws_event e = ws_decode(&b->decoders[conn], b->codec, b->in.data + at,
                                       b->in.size - at, 1 << 20, &used);
@@ -155,18 +191,24 @@ static inline void
 parse(struct bench *b, uint64_t conn, enum login_role role)
 {
     const struct request_source speaker = {conn, role, QUEUE_DISTRIBUTE, false};
-    for (int i = 0; i < GROUP; i++) {
-        b->requests[i] = request_parse(b->parser, &speaker, true, b->payloads[i]);
-        if (b->requests[i] == NULL || b->requests[i]->code != 0)
+    if (b->uses_batches && !ws_batch_parse(&speaker, b->payloads[0], &b->requests))
+        fail("out of memory");
+    for (int i = 0; !b->uses_batches && i < GROUP; i++) {
+        struct request *r = request_parse(b->parser, &speaker, true, b->payloads[i]);
+        if (r == NULL || r->code != 0)
             fail("a request was refused");
+        mail_list_add(&b->requests, &r->rpc.mail);
     }
 }
 
 static inline void
 decide(struct bench *b)
 {
-    for (int i = 0; i < GROUP; i++)
-        broker_handle(b->world.b, &b->requests[i]->rpc);
+    for (struct mail *mail = b->requests.first, *next; mail != NULL; mail = next) {
+        next = mail->next;
+        broker_handle(b->world.b, CONTAINER_OF(mail, struct rpc_msg, mail));
+    }
+    b->requests = (struct mail_list){NULL, NULL};
 }
 
 static inline void
@@ -205,11 +247,33 @@ commit(struct bench *b)
         blob_put(b->entries[i]);
 }
 
+static inline void
+write_json(struct bench *b, const struct rpc_msg *rpc)
+{
+    static const struct reply_names names = {"self-hosted", "local"};
+    size_t begin = ws_encode_begin(&b->written);
+    if (rpc->kind == RPC_DELIVERY)
+        delivery_format(CONTAINER_OF(rpc, const struct delivery, rpc), &b->written);
+    else
+        reply_format(CONTAINER_OF(rpc, const struct request, rpc), &names, &b->written);
+    ws_encode_end(&b->written, begin, WS_TEXT);
+}
+
+/* Appends a delivery or the results of a request, without the header of its frame. */
+static inline void
+write_entries(struct bench *b, const struct rpc_msg *rpc)
+{
+    if (rpc->kind == RPC_DELIVERY)
+        ws_batch_put_delivery(CONTAINER_OF(rpc, const struct delivery, rpc), 0,
+                              &b->written);
+    else
+        ws_batch_add_results(CONTAINER_OF(rpc, const struct request, rpc), &b->written);
+}
+
 /* Removes either the deliveries or the replies from b->out, and encodes them. */
 static inline void
 write_out(struct bench *b, bool is_delivery)
 {
-    static const struct reply_names names = {"self-hosted", "local"};
     struct mail_list rest = {NULL, NULL};
     struct rpc_msg *rpc;
     bytes_clear(&b->written);
@@ -221,15 +285,12 @@ write_out(struct bench *b, bool is_delivery)
             rpc_list_move(&rest, &one);
             continue;
         }
-        size_t begin = ws_encode_begin(&b->written);
-        if (is_delivery) {
-            struct delivery *d = (struct delivery *)(void *)rpc;
-            b->ids[b->id_count++] = d->id;
-            delivery_format(d, &b->written);
-        } else {
-            reply_format((struct request *)(void *)rpc, &names, &b->written);
-        }
-        ws_encode_end(&b->written, begin, WS_TEXT);
+        if (is_delivery)
+            b->ids[b->id_count++] = CONTAINER_OF(rpc, struct delivery, rpc)->id;
+        if (b->uses_batches)
+            write_entries(b, rpc);
+        else
+            write_json(b, rpc);
         rpc_free(rpc);
     }
     b->out = rest;
@@ -363,6 +424,7 @@ end(struct bench *b)
     ws_codec_free(b->codec);
     request_parser_free(b->parser);
     bytes_fini(&b->in);
+    bytes_fini(&b->batch);
     bytes_fini(&b->written);
     world_fini(&b->world);
 }
@@ -371,6 +433,9 @@ int
 main(int argc, char **argv)
 {
     struct bench *b = mem_calloc(1, sizeof *b);
+    b->uses_batches = argc > 1 && strcmp(argv[1], "--batch") == 0;
+    argc -= b->uses_batches;
+    argv += b->uses_batches;
     uint64_t count = argc > 1 ? strtoull(argv[1], NULL, 10) : 200000;
     uint64_t iterations = (count + GROUP - 1) / GROUP;
     uint64_t total = 0;

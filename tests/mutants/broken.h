@@ -162,6 +162,9 @@ enum broken {
     BROKEN_SPLIT,
     BROKEN_OUTCOME,
 
+    /* The mutant of client batches, which tests/sim/mutant.c describes. */
+    BROKEN_BATCH_UNLOGGED,
+
     /* The mutants for unresponsive followers, which tests/sim/mutant.c describes. */
     BROKEN_PAUSE,
     BROKEN_UNPAUSE,

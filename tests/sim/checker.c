@@ -528,7 +528,10 @@ checker_emitted(struct checker *k,
                rpc->kind == RPC_API_REQUEST) {
         deep_reported(s, conn, (const struct api_request *)(const void *)rpc);
     } else if (rpc->kind <= RPC_REFUSED) {
-        checker_reported(k, s, conn, (const struct request *)(const void *)rpc);
+        const struct request *r = (const struct request *)(const void *)rpc;
+        union sim_single single;
+        for (uint32_t i = 0; i < batches_count(r); i++)
+            checker_reported(k, s, conn, batches_single(r, i, &single));
     } else if (rpc->kind == RPC_API_REQUEST) {
         pull_reported(s, conn, (const struct api_request *)(const void *)rpc);
     } else if (rpc->kind == RPC_DELIVERY) {

@@ -46,6 +46,9 @@ void
 checker_on_request(struct checker *k, struct sim *s, const struct rpc_msg *rpc)
 {
     const struct request *r = (const struct request *)(const void *)rpc;
+    union sim_single single;
+    for (uint32_t i = 0; rpc->kind == RPC_BATCH && i < r->batch->count; i++)
+        checker_on_request(k, s, &batches_single(r, i, &single)->rpc);
     struct sim_conn *conn = sim_conn_find(s, rpc->conn);
     const struct blob *body = rpc->kind == RPC_PUBLISH ? r->publish.body
                               : rpc->kind == RPC_LOGIN ? r->login->publish.body
@@ -196,6 +199,9 @@ failover_passed(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc)
         links_passed(s, c, complete);
     if (kind != CLIENT_SUBSCRIBER)
         return;
+    union sim_single single;
+    for (uint32_t i = 0; rpc->kind == RPC_BATCH && i < r->batch->count; i++)
+        failover_passed(s, c, &batches_single(r, i, &single)->rpc);
     if (rpc->kind == RPC_REVOCATION)
         let_go(s, c, &((const struct revocation *)complete)->id);
     if (rpc->kind == RPC_SETTLE && r->reply.code == 0)

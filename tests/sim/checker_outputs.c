@@ -35,9 +35,10 @@ struct tracked_output {
     /* The receipt handles of the received messages, or NULL. */
     struct api_receipt_handle *handles;
     uint32_t handle_count;
-    /* The operation that this reply was checked against. Its number is 0 if there is
-     * none. */
-    struct op op;
+    /* The operations that this reply was checked against, or NULL if there are none. Only the
+     * reply to a batch has more than one. */
+    struct op *ops;
+    uint32_t op_count;
     bool is_logged;
     bool is_checked;
     bool is_revoked;
@@ -81,6 +82,7 @@ tracked_free(struct tracked_output *w)
     rpc_free(w->request);
     bytes_fini(&w->item);
     mem_free(w->handles);
+    mem_free(w->ops);
     mem_free(w);
 }
 
@@ -221,10 +223,14 @@ check_output(struct sim *s, struct tracked_output *w, const struct rpc_msg *rpc)
         c->closed_epoch = c->epoch;
     }
     checker_emitted(s->checker, s, c, rpc);
-    if (rpc->kind <= RPC_REFUSED && !client_is_of_ledger(client) &&
-        client->kind != CLIENT_LINK)
-        w->op = *client_op(
-            client, get_u64(CONTAINER_OF(rpc, const struct request, rpc)->context));
+    if (rpc->kind > RPC_REFUSED || client_is_of_ledger(client) ||
+        client->kind == CLIENT_LINK)
+        return;
+    const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
+    w->op_count = batches_count(r);
+    w->ops = mem_realloc(w->ops, w->op_count * sizeof *w->ops);
+    for (uint32_t i = 0; i < w->op_count; i++)
+        w->ops[i] = *client_op(client, get_u64(r->context) + i);
 }
 
 /* Decodes the output as its gateway would, and checks the result. */
@@ -386,6 +392,8 @@ outputs_passed(struct sim *s, struct sim_conn *c, struct rpc_msg *rpc)
             s,
             "%s: client %u receives an output that differs from the leader's (kind %u)",
             is_numbered(rpc) ? "same-reply" : "in-order", c->client, rpc->kind);
+    s->counts.batches_recovered +=
+        w->kind == RPC_BATCH && s->nodes[c->node].is_recovering;
     tracked_free(w);
     c->heard_epoch = c->epoch;
     failover_passed(s, c, rpc);
@@ -406,8 +414,9 @@ outputs_end_epoch(struct sim *s, struct sim_conn *c)
                 s, "logged-reply: client %u stays connected but does not receive %s",
                 c->client,
                 w->kind == RPC_DELIVERY ? "a presettled message" : "a logged reply");
-        if (w->op.number != 0)
-            checker_on_retry(s, c, &w->op);
+        for (uint32_t i = 0; i < w->op_count; i++)
+            checker_on_retry(s, c, &w->ops[i]);
+        s->counts.batches_retried += w->kind == RPC_BATCH;
     }
     LIST_FOREACH (node, &c->pushes)
         if (tracked_of(node)->kind == RPC_DELIVERY && sim_conn_is_open(c))

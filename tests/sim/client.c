@@ -138,6 +138,14 @@ take_reply(struct sim *s, struct sim_client *c, const struct request *r)
 }
 
 static void
+take_replies(struct sim *s, struct sim_client *c, const struct request *r)
+{
+    union sim_single single;
+    for (uint32_t i = 0; i < batches_count(r); i++)
+        take_reply(s, c, batches_single(r, i, &single));
+}
+
+static void
 take_api_reply(struct sim *s, struct sim_client *c, const struct api_request *reply)
 {
     if (c->kind == CLIENT_TOPIC)
@@ -171,7 +179,7 @@ take_rpc(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
     case RPC_TRANSACTION:
     case RPC_BATCH:
     case RPC_REFUSED:
-        take_reply(s, c, (const struct request *)(const void *)rpc);
+        take_replies(s, c, (const struct request *)(const void *)rpc);
         break;
     case RPC_DELIVERY:
         if ((c->kind != CLIENT_SUBSCRIBER && c->kind != CLIENT_COPY_SUBSCRIBER) ||

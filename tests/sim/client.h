@@ -3,6 +3,7 @@
 #define HF_SIM_CLIENT_H
 
 #include "backlog.h"
+#include "batches.h"
 #include "bindings.h"
 #include "checker.h"
 #include "conn.h"
@@ -97,6 +98,7 @@ struct sim_client {
     uint64_t give_up_us;
     uint64_t leave_us;
     struct redrive redrive; /* Used only by administrator clients. */
+    struct sim_batch batch;
     struct producer_client producer;
     struct pull_client pull;
     struct link_client link;

@@ -46,7 +46,7 @@ retry(struct sim *s, struct sim_client *c, uint64_t seq)
     checker_fill(op->message, &r->publish);
     set_sequence(c, op, r, seq);
     sim_log_client(s, "c%u retries m%llu", c->id, (unsigned long long)op->message->key);
-    client_send(s, c, r);
+    batches_add(s, c, r);
 }
 
 void
@@ -68,6 +68,7 @@ producer_reply(struct sim *s,
     }
     for (uint64_t seq = p->replied_seq + 1; seq <= p->last_seq; seq++)
         retry(s, c, seq);
+    batches_flush(s, c);
 }
 
 bool

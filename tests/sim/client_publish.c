@@ -55,7 +55,7 @@ publish(struct sim *s, struct sim_client *c)
     client_fill_publish(s, op, &r->publish);
     if (c->producer.is_used && r->publish.fields.durability > 0)
         producer_number(c, op, r);
-    client_send(s, c, r);
+    batches_add(s, c, r);
 }
 
 void
@@ -82,6 +82,7 @@ publisher_wake(struct sim *s, struct sim_client *c)
     uint64_t burst = sim_chance(s, 100) ? c->window : 1;
     for (; burst > 0 && c->is_open && c->next_op - c->first_op < c->window; burst--)
         publish(s, c);
+    batches_flush(s, c);
     /* After the fault phase, a low rate is enough to show that the cluster works. */
     uint64_t max_us = s->is_healed ? 80000 : s->is_busy ? 5000 : 30000;
     client_wake_in(s, c, sim_range(s, 500, max_us));

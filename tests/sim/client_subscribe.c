@@ -92,7 +92,10 @@ settle(struct sim *s, struct sim_client *c, struct holding *h, bool is_ack)
                                         : OUTCOME_REJECT;
     r->settle.has_retry = op->is_retry;
     r->settle.retry_ms = op->is_retry ? sim_range(s, 0, 300) : 0;
-    client_send(s, c, r);
+    if (is_ack)
+        batches_add(s, c, r);
+    else
+        client_send(s, c, r);
 }
 
 /* Returns true if the client may send another ack or nack. A few of its operation slots
@@ -102,6 +105,17 @@ may_settle(const struct sim_client *c)
 {
     return c->conn != NULL && c->is_open && c->session != NULL &&
            c->next_op - c->first_op < CLIENT_OPS - 4;
+}
+
+/* Acks as many of the client's messages as its operation slots allow. */
+static void
+ack_all(struct sim *s, struct sim_client *c)
+{
+    LIST_FOREACH_SAFE (node, &c->session->held) {
+        if (may_settle(c))
+            settle(s, c, CONTAINER_OF(node, struct holding, in_session), true);
+    }
+    batches_flush(s, c);
 }
 
 static void
@@ -129,6 +143,9 @@ subscriber_settle_time(struct sim *s, struct sim_client *c, uint64_t key)
         settle(s, c, h, s->is_stopping || !sim_chance(s, 150));
     else if (c->conn != NULL)
         settle_in(s, c, h->message, sim_range(s, 1000, 20000));
+    if (c->batch.count > 0 && sim_chance(s, 100))
+        ack_all(s, c);
+    batches_flush(s, c);
 }
 
 static void
@@ -220,10 +237,7 @@ drain(struct sim *s, struct sim_client *c)
             log_out(s, c);
         return;
     }
-    LIST_FOREACH_SAFE (node, &c->session->held) {
-        if (may_settle(c))
-            settle(s, c, CONTAINER_OF(node, struct holding, in_session), true);
-    }
+    ack_all(s, c);
     if (s->now_us < c->leave_us || c->first_op != c->next_op ||
         c->session->held_count > 0)
         return;

@@ -37,6 +37,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/client_temporary.c \
 	tests/sim/client_topics.c tests/sim/topics.h \
 	tests/sim/client_transactions.c \
+	tests/sim/client_batches.c tests/sim/batches.h \
 	tests/sim/conn.c tests/sim/conn.h \
 	tests/sim/disk.c tests/sim/disk.h \
 	tests/sim/disk_faults.c \
@@ -95,7 +96,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=broker_close_origin \
 	-Wl,--wrap=selective_set_selector,--wrap=selective_exclude,--wrap=selective_restore_groups \
 	-Wl,--wrap=waiting_report_all \
-	-Wl,--wrap=entry_add,--wrap=settle_apply \
+	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=publish_one \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \
 	-Wl,--wrap=archive_evict \

@@ -233,6 +233,11 @@ print_counts(const struct sim_counts *c)
                  "their subscription\n",
                  (unsigned long long)c->of_bindings,
                  (unsigned long long)c->bindings_checked);
+    (void)printf("client batches: %llu with %llu entries, %llu recovered from the log, "
+                 "%llu retried\n",
+                 (unsigned long long)c->batches, (unsigned long long)c->batch_entries,
+                 (unsigned long long)c->batches_recovered,
+                 (unsigned long long)c->batches_retried);
     (void)printf("transactions: %llu committed, %llu rejected\n",
                  (unsigned long long)c->transactions,
                  (unsigned long long)c->transactions_rejected);

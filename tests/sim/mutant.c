@@ -478,6 +478,11 @@ static const struct mutant mutants[] = {
      .what = "a committed transaction is retried after a failover",
      .broken = BROKEN_OUTCOME,
      .plan = PLAN_UNHEARD},
+    /* The mutant of client batches. */
+    {.name = "unlogged-batch",
+     .what = "a failover retries a batch whose publishes are in the log",
+     .broken = BROKEN_BATCH_UNLOGGED,
+     .plan = PLAN_UNHEARD},
     /* The mutants of pausing, ack timeouts and isolation. */
     {.name = "queue-pause",
      .what = "the leader dispatches the messages of a paused queue",

@@ -129,6 +129,7 @@ struct sim_counts {
     uint64_t calls, leased, repeated, moved, linked, of_topics, replayed;
     uint64_t of_bindings, bindings_checked;
     uint64_t transactions, transactions_rejected;
+    uint64_t batches, batch_entries, batches_recovered, batches_retried;
     uint64_t attached, recovered, retried, closed, duplicates, body_refs, parts;
     uint64_t paged_out, paged_in, drained;
     uint64_t segments, key_segments, segments_dropped, segments_corrupted;

@@ -8,6 +8,7 @@ tests_unit_test_websocket_SOURCES = \
 	tests/unit/protocol/websocket/main.c \
 	tests/unit/protocol/websocket/parse.c tests/unit/protocol/websocket/parse.h \
 	tests/unit/protocol/websocket/suites.h \
+	tests/unit/protocol/websocket/test_batch.c \
 	tests/unit/protocol/websocket/test_deflate.c \
 	tests/unit/protocol/websocket/test_delivery.c \
 	tests/unit/protocol/websocket/test_websocket.c \

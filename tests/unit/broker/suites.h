@@ -43,6 +43,7 @@ Suite *suite_send(void);
 Suite *suite_topics(void);
 Suite *suite_bindings(void);
 Suite *suite_transaction(void);
+Suite *suite_client_batch(void);
 Suite *suite_replay(void);
 Suite *suite_dispatch(void);
 Suite *suite_retry(void);

@@ -18,6 +18,7 @@ main(void)
     srunner_add_suite(runner, suite_request_admin());
     srunner_add_suite(runner, suite_request_memory());
     srunner_add_suite(runner, suite_extended_mode());
+    srunner_add_suite(runner, suite_batch());
     srunner_add_suite(runner, suite_delivery());
     srunner_add_suite(runner, suite_reply());
     srunner_add_suite(runner, suite_reason());

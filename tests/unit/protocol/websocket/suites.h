@@ -10,6 +10,7 @@ Suite *suite_http_host(void);
 Suite *suite_http(void);
 Suite *suite_extensions(void);
 Suite *suite_extended_mode(void);
+Suite *suite_batch(void);
 Suite *suite_deflate(void);
 Suite *suite_delivery(void);
 Suite *suite_protocol(void);
