@@ -79,8 +79,7 @@ static void
 begin_tls(struct conn *c)
 {
     conn_advance(c, ADMISSION_RECEIVED);
-    c->ssl = tls_accept(&c->worker->shared->tls, c->fd, &c->pace,
-                        c->listener->asks_certificate);
+    c->ssl = tls_accept(&c->worker->shared->tls, c->fd, &c->pace, c->listener);
     if (c->ssl == NULL)
         conn_drop(c, "out of memory");
     else
@@ -172,6 +171,7 @@ shake_hands(struct conn *c)
     int result = SSL_do_handshake(c->ssl);
     conn_account(c);
     if (result == 1) {
+        tls_erase_handshake_keys(c->ssl);
         conn_want_write(c, false);
         if (c->state != CONN_DEAD && conn_open_protocol(c))
             conn_set_state(c, CONN_PREAUTH);

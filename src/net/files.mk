@@ -31,5 +31,6 @@ src_net_libnet_a_SOURCES = \
 	src/net/socket.c src/net/socket.h \
 	src/net/thread.c src/net/thread.h \
 	src/net/timers.c src/net/timers.h \
+	src/net/tickets.c src/net/tickets.h \
 	src/net/tls.c src/net/tls.h \
 	src/net/worker.c src/net/worker.h

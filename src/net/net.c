@@ -142,7 +142,7 @@ net_open(const struct net_options *options, struct net **ret_net)
     assert(options->threads >= 1 && options->threads <= THREADS_MAX);
     struct net *n = mem_calloc(1, sizeof(*n));
     enum status status = tls_init(&n->shared.tls, options->cert_file, options->key_file,
-                                  options->client_ca_file);
+                                  options->client_ca_file, options->cluster_token);
     if (status != ST_OK) {
         mem_free(n);
         return status;

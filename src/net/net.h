@@ -40,7 +40,7 @@ struct net_memory {
 
 /* A protocol and the addresses on which it is served. */
 struct net_listener {
-    const char *name; /* The name in log events. */
+    const char *name; /* The name in log events and in the keys of session tickets. */
     const struct protocol *protocol;
     const void *options; /* Passed to the protocol's thread_new(). */
     bool is_plain;       /* If true, the listener accepts plaintext connections. */
@@ -61,7 +61,9 @@ struct net_options {
     const char *cert_file;
     const char *key_file;
     const char *client_ca_file; /* The CA for client certificates, or NULL. */
-    uint32_t threads;           /* The number of network threads, 1 to 256. */
+    /* An input to the keys of TLS session tickets (net/tickets.h). Must not be NULL. */
+    const char *cluster_token;
+    uint32_t threads; /* The number of network threads, 1 to 256. */
     /* The descriptor limit for clients, including the admin port's reserve. */
     uint64_t max_sockets;
     struct net_memory memory;

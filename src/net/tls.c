@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "net/net.h"
 
 #include <assert.h>
 #include <openssl/err.h>
@@ -99,7 +100,7 @@ blame(struct tls_fault *fault, const char *file, const char *step)
 
 /* Loads the CA for client certificates into a separate store, so that it does not
  * become part of the server's certificate chain. Also sets a session id context, which
- * OpenSSL requires to resume sessions with client certificates. */
+ * OpenSSL requires to resume any session if the server asks for a certificate. */
 static bool
 load_authority(SSL_CTX *context, const char *ca_file)
 {
@@ -165,7 +166,7 @@ check_dates(const X509 *cert, uint64_t *ret_expires)
 }
 
 static SSL_CTX *
-load(const struct tls *t, bool need_dates, uint64_t *ret_expires)
+load(struct tls *t, bool need_dates, uint64_t *ret_expires)
 {
     SSL_CTX *context = make_context();
     if (context == NULL)
@@ -181,6 +182,11 @@ load(const struct tls *t, bool need_dates, uint64_t *ret_expires)
         if (!is_valid)
             log_refusal(t->cert_file, "dates", reason);
     }
+    if (is_valid && tickets_attach(&t->tickets, context, t->cluster_token, t->ca_file,
+                                   *ret_expires) != ST_OK) {
+        is_valid = blame(&fault, t->key_file, "tickets");
+        log_refusal(fault.file, fault.step, fault.reason);
+    }
     if (is_valid)
         return context;
     SSL_CTX_free(context);
@@ -191,13 +197,16 @@ enum status
 tls_init(struct tls *t,
          const char *cert_file,
          const char *key_file,
-         const char *ca_file)
+         const char *ca_file,
+         const char *cluster_token)
 {
     int result = pthread_mutex_init(&t->lock, NULL);
     assert(result == 0);
     t->cert_file = copy_text(cert_file);
     t->key_file = copy_text(key_file);
     t->ca_file = ca_file == NULL ? NULL : copy_text(ca_file);
+    t->cluster_token = copy_text(cluster_token);
+    tickets_init(&t->tickets);
     uint64_t expires = 0;
     t->context = load(t, false, &expires);
     atomic_init(&t->expires_secs, expires);
@@ -214,6 +223,8 @@ tls_fini(struct tls *t)
     mem_free(t->cert_file);
     mem_free(t->key_file);
     mem_free(t->ca_file);
+    mem_free_secret(t->cluster_token);
+    tickets_fini(&t->tickets);
     (void)pthread_mutex_destroy(&t->lock);
 }
 
@@ -238,7 +249,10 @@ tls_reload(struct tls *t)
 }
 
 SSL *
-tls_accept(struct tls *t, int fd, struct tls_pace *pace, bool asks_certificate)
+tls_accept(struct tls *t,
+           int fd,
+           struct tls_pace *pace,
+           const struct net_listener *listener)
 {
     ERR_clear_error();
     (void)pthread_mutex_lock(&t->lock);
@@ -246,15 +260,37 @@ tls_accept(struct tls *t, int fd, struct tls_pace *pace, bool asks_certificate)
     (void)pthread_mutex_unlock(&t->lock);
     if (ssl == NULL)
         return NULL;
-    if (SSL_set_fd(ssl, fd) != 1) {
+    if (SSL_set_fd(ssl, fd) != 1 ||
+        tickets_set_listener(ssl, listener->name) != ST_OK) {
         SSL_free(ssl);
         return NULL;
     }
     SSL_set_accept_state(ssl);
-    if (asks_certificate && t->ca_file != NULL)
+    if (listener->asks_certificate && t->ca_file != NULL)
         SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
     tls_pace_watch(pace, ssl);
     return ssl;
+}
+
+/* Empties a key and releases the caller's reference to it. OpenSSL has no function that
+ * removes a key from a connection, but setting the type of a key frees its contents. */
+static void
+erase_key(EVP_PKEY *key)
+{
+    (void)EVP_PKEY_set_type(key, EVP_PKEY_EC);
+    EVP_PKEY_free(key);
+}
+
+/* The keys are never needed again, because renegotiation is disabled and a TLS 1.3 key
+ * update derives its keys from the traffic secrets. */
+void
+tls_erase_handshake_keys(SSL *ssl)
+{
+    EVP_PKEY *key = NULL;
+    if (SSL_get_tmp_key(ssl, &key) == 1)
+        erase_key(key);
+    if (SSL_get_peer_tmp_key(ssl, &key) == 1)
+        erase_key(key);
 }
 
 struct slice

@@ -7,11 +7,14 @@
 
 #include "base/bytes.h"
 #include "base/tls_pace.h"
+#include "net/tickets.h"
 
 #include <openssl/ssl.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+
+struct net_listener;
 
 struct tls {
     pthread_mutex_t lock; /* Protects context. */
@@ -20,16 +23,19 @@ struct tls {
     char *cert_file;
     char *key_file;
     char *ca_file; /* The CA for client certificates, or NULL. */
+    char *cluster_token;
+    struct tickets tickets;
 };
 
 /* Loads the certificate, its private key and the optional CA. Logs the cause and
  * returns ST_INVALID if a file is unusable or the key does not match. An expired
  * certificate is accepted, because the cluster needs the node for replication even if
- * clients reject it. */
+ * clients reject it. cluster_token is an input to the keys of session tickets. */
 enum status tls_init(struct tls *t,
                      const char *cert_file,
                      const char *key_file,
-                     const char *ca_file) MUST_USE;
+                     const char *ca_file,
+                     const char *cluster_token) MUST_USE;
 
 /* Releases the context and the file names. */
 void tls_fini(struct tls *t);
@@ -52,9 +58,15 @@ enum status tls_check(const char *cert_file,
                       struct tls_fault *ret_fault) MUST_USE;
 /* Creates the server side of a TLS connection on fd, which the caller still owns.
  * `pace` is the rate limiter for the client's TLS records that carry no application
- * data (base/tls_pace.h). Returns NULL if memory runs out. May be called on any
- * thread. */
-SSL *tls_accept(struct tls *t, int fd, struct tls_pace *pace, bool asks_certificate);
+ * data (base/tls_pace.h). The listener must live as long as the connection. Returns NULL
+ * if memory runs out. May be called on any thread. */
+SSL *tls_accept(struct tls *t,
+                int fd,
+                struct tls_pace *pace,
+                const struct net_listener *listener);
+/* Erases and frees the ephemeral keys of a completed handshake, which OpenSSL would retain
+ * until the connection closes. They occupy about 3 KiB for a curve such as P-384. */
+void tls_erase_handshake_keys(SSL *ssl);
 /* Returns the common name of the client's verified certificate, borrowed from ssl.
  * Returns an empty slice unless there is exactly one such name. */
 struct slice tls_client_name(const SSL *ssl);

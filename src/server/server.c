@@ -315,6 +315,7 @@ open_net(struct node *n)
         .cert_file = c->tls_cert,
         .key_file = c->tls_key,
         .client_ca_file = c->amqp_client_ca,
+        .cluster_token = c->cluster_token,
         .threads = node_network_threads(n),
         .max_sockets = max_sockets(n),
         .memory = n->memory.net,

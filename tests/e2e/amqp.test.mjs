@@ -115,10 +115,13 @@ test("key-limit counts a group's in-flight messages over all links", async () =>
 
 for (const at of ["leader", "follower"]) {
   for (const maxVersion of ["TLSv1.2", "TLSv1.3"]) {
-    test(`${at}, ${maxVersion}: a certificate logs in as its access key, also when the TLS session is resumed`, async () => {
+    test(`${at}, ${maxVersion}: a certificate logs in as its access key, but its TLS session is never resumed`, async () => {
       const first = await links("shop", nodes[at].amqps, { tls: { maxVersion, ...certificate("shop", "ours") } });
-      const second = await links("shop", nodes[at].amqps, { tls: { maxVersion, session: first.connection.ticket } });
-      assert.ok(second.connection.socket.isSessionReused());
+      const session = first.connection.ticket;
+      assert.ok(session);
+      await assert.rejects(open(nodes[at].amqps, { tls: { maxVersion, session } }), /server supports PLAIN$/);
+      const second = await links("shop", nodes[at].amqps, { tls: { maxVersion, session, ...certificate("shop", "ours") } });
+      assert.ok(!second.connection.socket.isSessionReused());
       for (const client of [first, second]) {
         await passMessage(client);
         await assert.rejects(client.connection.sender("demo"), /amqp:unauthorized-access/);

@@ -17,5 +17,6 @@ tests_unit_test_net_SOURCES = \
 	tests/unit/net/test_metrics_listener.c \
 	tests/unit/net/test_admission.c \
 	tests/unit/net/test_memory.c \
+	tests/unit/net/test_tickets.c \
 	tests/unit/net/test_waiting.c
 tests_unit_test_net_LDADD = $(NET_LIBS) $(UNIT_LIBS)

@@ -182,6 +182,7 @@ open_net(struct rig *r, const struct rig_options *options)
         {"line", line_protocol(), NULL, true, false, false, addresses, 1},
     };
     struct net_options net = {
+        .cluster_token = "test",
         .listeners = protocols,
         .listener_count = 2,
         .cert_file = cert,

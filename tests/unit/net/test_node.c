@@ -95,6 +95,7 @@ START_TEST(port_in_use_is_reported)
         .listen_count = 1,
     };
     struct net_options options = {
+        .cluster_token = "test",
         .max_sockets = UINT32_MAX,
         .listeners = &protocol,
         .listener_count = 1,
