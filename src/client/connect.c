@@ -171,6 +171,7 @@ begin_attempt(struct race *r, struct attempt *a, uint64_t now)
         .queue = r->options->queue != NULL ? r->options->queue : a->url.queue,
         .ca = r->options->ca,
         .tls = r->tls,
+        .session = r->options->session,
         .is_https = a->url.is_https,
         .has_flags = r->options->has_flags,
     };

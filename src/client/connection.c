@@ -7,6 +7,7 @@
 
 #include "base/now.h"
 #include "client/connect.h"
+#include "client/tls.h"
 #include "client/wsclient.h"
 #include "rpc/error.h"
 
@@ -545,6 +546,7 @@ try_connecting(struct connection *l)
         .queue = is_control(l) ? CONTROL_PATH : l->queue,
         .timeout_ms = MAX(ATTEMPT_MS, (uint64_t)HEARTBEATS * o->heartbeat_ms),
         .next_address = &l->next_address,
+        .session = &l->tls_session,
         .is_one_try = true,
         .has_flags = l->client->has_flags,
         .is_cancelled_cb = while_connecting_cb,
@@ -648,6 +650,8 @@ void
 connection_join(struct connection *l)
 {
     (void)pthread_join(l->thread, NULL);
+    client_tls_free_session(l->tls_session);
+    l->tls_session = NULL;
     (void)pthread_cond_destroy(&l->changed);
     (void)close(l->wake_fd);
 }

@@ -85,7 +85,9 @@ struct connection {
      * logged in yet. */
     bool is_adopted;
     size_t next_address; /* The index of the address to try first when connecting. */
-    uint64_t pause_ms;   /* The next backoff delay, before jitter. */
+    /* The TLS session of the latest connection, or NULL. Only the connection's thread uses it. */
+    struct ssl_session_st *tls_session;
+    uint64_t pause_ms; /* The next backoff delay, before jitter. */
     uint64_t retry_at_ms;
     /* The deadline of the current outage, or 0 if there is none. */
     uint64_t fail_at_ms;

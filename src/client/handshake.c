@@ -87,6 +87,8 @@ begin_tls(struct handshake *o)
     if (o->ssl == NULL || SSL_set_fd(o->ssl, o->fd) != 1 ||
         client_tls_expect_name(o->ssl, o->target.host, &o->fault) != ST_OK)
         return ST_NOMEM;
+    if (o->target.session != NULL)
+        client_tls_offer_session(o->ssl, *o->target.session, o->target.host);
     (void)RAND_bytes(nonce, sizeof nonce);
     base64_encode(slice_of(nonce, sizeof nonce), key);
     bytes_printf(&o->out,
@@ -242,6 +244,8 @@ handshake_take(struct handshake *o)
     /* Clear the SSL object's app data, because it points into the handshake, which will
      * be freed. */
     (void)SSL_set_app_data(o->ssl, NULL);
+    if (o->target.session != NULL)
+        client_tls_save_session(o->ssl, o->target.session);
     struct wsclient *c = wsclient_new(o->fd, o->ssl, slice_of(o->in.data, o->in.size));
     o->fd = -1;
     o->ssl = NULL;

@@ -20,6 +20,7 @@ enum handshake_stage {
 
 struct handshake;
 struct ssl_ctx_st;
+struct ssl_session_st;
 struct ssl_st;
 struct wsclient;
 
@@ -30,7 +31,9 @@ struct handshake_target {
     const char *queue; /* The URL path without its leading slash. */
     const char *ca;    /* The CA file, or NULL for the system store. */
     struct ssl_ctx_st *tls; /* A context from client_tls_new(). */
-    bool is_https;          /* True for an admin port, which needs no upgrade. */
+    /* The TLS session to resume, as in connect_options, or NULL. */
+    struct ssl_session_st **session;
+    bool is_https; /* True for an admin port, which needs no upgrade. */
     /* True if error messages should name holdfastctl flags instead of library
      * options. */
     bool has_flags;

@@ -70,23 +70,59 @@ verify_cb(int is_valid, X509_STORE_CTX *store)
     return is_valid;
 }
 
+static bool
+is_numeric(const char *name)
+{
+    unsigned char address[16];
+    return inet_pton(AF_INET, name, address) == 1 ||
+           inet_pton(AF_INET6, name, address) == 1;
+}
+
 enum status
 client_tls_expect_name(struct ssl_st *ssl,
                        const char *name,
                        struct client_tls_error *fault)
 {
-    unsigned char numeric[16];
-    bool is_numeric = inet_pton(AF_INET, name, numeric) == 1 ||
-                      inet_pton(AF_INET6, name, numeric) == 1;
     SSL_set_verify(ssl, SSL_VERIFY_PEER, verify_cb);
     if (SSL_set_app_data(ssl, fault) != 1)
         return ST_NOMEM;
-    if (is_numeric)
+    if (is_numeric(name))
         return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1 ? ST_OK
                                                                              : ST_NOMEM;
     return SSL_set1_host(ssl, name) == 1 && SSL_set_tlsext_host_name(ssl, name) == 1
                ? ST_OK
                : ST_NOMEM;
+}
+
+/* OpenSSL disables the session of a connection that fails, and that is exactly when the
+ * client needs the session. A connection therefore only ever has a copy. */
+void
+client_tls_offer_session(struct ssl_st *ssl,
+                         const struct ssl_session_st *session,
+                         const char *name)
+{
+    SSL_SESSION *copy = session != NULL ? SSL_SESSION_dup(session) : NULL;
+    X509 *cert = copy != NULL ? SSL_SESSION_get0_peer(copy) : NULL;
+    /* The name must be checked here, because a server that resumes a session presents no
+     * certificate. */
+    if (cert != NULL &&
+        (is_numeric(name) ? X509_check_ip_asc(cert, name, 0)
+                          : X509_check_host(cert, name, 0, 0, NULL)) == 1)
+        (void)SSL_set_session(ssl, copy);
+    SSL_SESSION_free(copy);
+}
+
+void
+client_tls_save_session(const struct ssl_st *ssl, struct ssl_session_st **session)
+{
+    SSL_SESSION_free(*session);
+    *session = SSL_SESSION_dup(SSL_get0_session(ssl));
+}
+
+void
+client_tls_free_session(struct ssl_session_st *session)
+{
+    SSL_SESSION_free(session);
 }
 
 void

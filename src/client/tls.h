@@ -1,10 +1,11 @@
-/* Verifies server certificates and explains verification failures. */
+/* Verifies server certificates, explains verification failures and resumes sessions. */
 #ifndef HF_CLIENT_TLS_H
 #define HF_CLIENT_TLS_H
 
 #include "base/bytes.h"
 
 struct ssl_ctx_st;
+struct ssl_session_st;
 struct ssl_st;
 
 /* The details of a certificate verification failure. */
@@ -35,6 +36,18 @@ struct ssl_ctx_st *client_tls_new(const char *ca) MUST_USE;
 enum status client_tls_expect_name(struct ssl_st *ssl,
                                    const char *name,
                                    struct client_tls_error *fault) MUST_USE;
+/* Offers the session for resumption, if the certificate that was verified for the session
+ * is valid for the host name or IP address `name`. The caller keeps the session, which may
+ * be NULL. Call this function before the handshake. */
+void client_tls_offer_session(struct ssl_st *ssl,
+                              const struct ssl_session_st *session,
+                              const char *name);
+/* Frees *session and replaces it with a copy of the connection's session, or with NULL if
+ * memory runs out. Call this function after the server has sent data, because the session
+ * ticket precedes that data. */
+void client_tls_save_session(const struct ssl_st *ssl, struct ssl_session_st **session);
+/* Frees a session from client_tls_save_session(). Accepts NULL. */
+void client_tls_free_session(struct ssl_session_st *session);
 /* Appends a one-line description of the failure and its fix to out. */
 void client_tls_explain(const struct client_tls_error *fault,
                         const struct client_tls_target *wanted,

@@ -130,22 +130,23 @@ export class Proxy {
   trap = {}; // Maps a kind of request to the number of distinct requests that triggers the trap.
   isDown = false;
   via; // If this is set, all ports lead to this node.
+  onlyHost; // If this is set, the addresses of other hosts refuse connections.
+  urls = [];
   #servers = [];
 
-  static async start(cluster, host) {
-    const proxy = Object.assign(new Proxy(), { host });
+  /** `host` is the host of all addresses, or a list with one host for each node. */
+  static async start(cluster, host = "localhost") {
+    const proxy = new Proxy();
     const [cert, key] = ["server.pem", "server.key"].map((name) => readFileSync(join(cluster.dir, name)));
     const secureContext = tls.createSecureContext({ cert, key, ca: cluster.ca });
-    for (const node of cluster.info.nodes) {
-      const server = net.createServer((socket) => proxy.#accept(socket, node, secureContext));
+    for (const [index, node] of cluster.info.nodes.entries()) {
+      const name = Array.isArray(host) ? host[index] : host;
+      const server = net.createServer((socket) => proxy.#accept(socket, node, name, secureContext));
       proxy.#servers.push(server);
-      await once(server.listen(0, host ?? "127.0.0.1"), "listening");
+      await once(server.listen(0, name === "localhost" ? "127.0.0.1" : name), "listening");
+      proxy.urls.push(`wss://${name}:${server.address().port}`);
     }
     return proxy;
-  }
-
-  get urls() {
-    return this.#servers.map((server) => `wss://${this.host ?? "localhost"}:${server.address().port}`);
   }
 
   /** Returns the open connection that was trapped by this kind of request and has lost at least one reply. */
@@ -169,12 +170,14 @@ export class Proxy {
     for (const server of this.#servers) server.close();
   }
 
-  #accept(socket, node, secureContext) {
-    this.events.push({ event: "attempt", node: node.id, refused: this.isDown, at: performance.now() });
-    if (this.isDown) return socket.destroy();
+  #accept(socket, node, host, secureContext) {
+    const refused = this.isDown || host !== (this.onlyHost ?? host);
+    this.events.push({ event: "attempt", node: node.id, refused, at: performance.now() });
+    if (refused) return socket.destroy();
     const { id, url } = this.via ?? node;
     const { port } = new URL(url);
     const driver = new tls.TLSSocket(socket, { isServer: true, secureContext });
+    driver.once("data", () => this.events.push({ event: "handshake", host, resumed: driver.isSessionReused() }));
     this.connections.push(
       new ProxiedConnection(this, driver, tls.connect({ host: "127.0.0.1", port, servername: "localhost", secureContext }), id),
     );

@@ -116,6 +116,11 @@ export class ScenarioRun {
     if (isDown) this.cut();
   }
 
+  onlyHost(host) {
+    this.proxy.onlyHost = host;
+    this.cut();
+  }
+
   silence() {
     for (const connection of this.proxy.connections) connection.isSilent = true;
   }

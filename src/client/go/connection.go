@@ -135,7 +135,7 @@ func (c *config) dial(ctx context.Context, url string, rotation int, lock sync.L
 	var socket *corkedConn
 	dialTLS := func(_ context.Context, network, address string) (conn net.Conn, err error) {
 		host, port, _ := net.SplitHostPort(address) // net/http always supplies a port.
-		dialer := tls.Dialer{Config: &tls.Config{RootCAs: c.roots, ServerName: host}}
+		dialer := tls.Dialer{Config: &tls.Config{RootCAs: c.roots, ServerName: host, ClientSessionCache: c.tlsSessions}}
 		found, err := net.DefaultResolver.LookupHost(dialCtx, host)
 		sort.Strings(found)
 		for i := 0; i < len(found) && conn == nil && !isBadCertificate(err); i++ {

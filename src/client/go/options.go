@@ -77,10 +77,11 @@ type config struct {
 	Options
 	keyID, secret string
 	roots         *x509.CertPool
+	tlsSessions   *sessionCache
 }
 
 func newConfig(options Options) (*config, error) {
-	c := &config{Options: options}
+	c := &config{Options: options, tlsSessions: &sessionCache{}}
 	host, _ := os.Hostname() // The process id alone is still a useful name.
 	c.Name = orDefault(c.Name, fmt.Sprintf("%s:%d", host, os.Getpid()))
 	c.ConnectTimeout = orDefault(c.ConnectTimeout, 15*time.Second)

@@ -50,9 +50,11 @@ class Connection {
   #onReplies = []; // reply callbacks, in request order, which is also the order of the replies
   #idleIntervals = 1; // heartbeat intervals without input, including the current interval
 
-  constructor(url, rotation, { ca, heartbeat }, onOpen) {
-    const options = { ca, perMessageDeflate: false, autoSelectFamily: true, lookup: rotatingLookup(rotation) };
-    const socket = (this.#socket = new WebSocket(url, options));
+  constructor(url, rotation, { tls, heartbeat }, onOpen) {
+    const secure = tls.prepare(url);
+    const options = { perMessageDeflate: false, autoSelectFamily: true, lookup: rotatingLookup(rotation) };
+    const socket = (this.#socket = new WebSocket(url, { ...options, ...secure.options }));
+    socket.on("upgrade", (response) => secure.save(response.socket));
     const fail = (code, reason) => this.end(new HoldfastError(code, `${url}: ${reason}`));
     // Counting intervals instead of elapsed time avoids a false timeout after a handler has blocked the event loop.
     const heartbeatTimer = setInterval(() => {

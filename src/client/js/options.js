@@ -3,6 +3,7 @@ import { readFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { Code, HoldfastError, check, checkNoOthers } from "./errors.js";
 import { loadTelemetry } from "./telemetry.js";
+import { Tls } from "./tls.js";
 
 const LIBRARY = "holdfast-javascript/0.1.0";
 
@@ -39,7 +40,7 @@ export async function readOptions(given) {
     ...readNumbers(numbers),
     urls: readUrls(urls),
     login: { ...readAccessKey(accessKey), clientname: name, clientlibrary: LIBRARY },
-    ca: await readCa(ca),
+    tls: new Tls(await readCa(ca)),
     telemetry: await loadTelemetry(telemetry),
     // The application's callbacks are deferred, so that they can safely throw or call the library.
     log: (level, text) => queueMicrotask(() => logger[level](`holdfast: ${text}`)),

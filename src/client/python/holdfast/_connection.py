@@ -18,6 +18,7 @@ import websockets
 from ._batch import DELIVERIES, Frame, decode_batch
 from ._errors import Code, HoldfastError
 from ._threads import ThreadPool, resolve
+from ._tls import Tls
 
 MAX_IDLE_INTERVALS = 3
 MAX_SEND_INTERVAL_SECS = 30.0
@@ -143,9 +144,7 @@ class Connection:
     def end(self, error: HoldfastError) -> None:
         resolve(self._ended, error)
 
-    async def run(
-        self, tls: ssl.SSLContext, heartbeat: float, rotation: int, on_open: Callable[[], None]
-    ) -> HoldfastError:
+    async def run(self, tls: Tls, heartbeat: float, rotation: int, on_open: Callable[[], None]) -> HoldfastError:
         """Opens the connection, and returns the error with which it ends."""
         reader = asyncio.create_task(self._read(tls, rotation, on_open))
         try:
@@ -175,14 +174,15 @@ class Connection:
             self._send(None)
         self._keepalive = self._loop.call_at(self._last_sent + interval, self._ping_if_silent, interval)
 
-    async def _read(self, tls: ssl.SSLContext, rotation: int, on_open: Callable[[], None]) -> None:
+    async def _read(self, tls: Tls, rotation: int, on_open: Callable[[], None]) -> None:
         try:
             sock, host = await _dial(self.url, rotation), urlsplit(self.url).hostname
             ws = await websockets.connect(
-                f"{self.url}/{self._path}", sock=sock, ssl=tls, server_hostname=host, **DISABLED_FEATURES
+                f"{self.url}/{self._path}", sock=sock, ssl=tls.context, server_hostname=host, **DISABLED_FEATURES
             )
             writer = asyncio.create_task(self._write(ws))
             try:
+                tls.save(ws.transport.get_extra_info("ssl_object"))
                 self._idle_intervals = 0
                 on_open()
                 while (message := await ws.recv()) and not self._ended.done():

@@ -3,7 +3,6 @@
 import logging
 import math
 import os
-import ssl
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -76,12 +75,6 @@ class Options:
     max_pending: int = 1000
     heartbeat: float = 2
     on_event: Callable[[Event], object] | None = None
-
-    def new_tls_context(self) -> ssl.SSLContext:
-        try:
-            return ssl.create_default_context(cadata=self.ca)
-        except (ssl.SSLError, ValueError) as cause:
-            raise HoldfastError(Code.INVALID, f"the CA file has no valid PEM certificate: {cause}") from cause
 
 
 def read_options(urls: str | Sequence[str] | None, given: ClientOptions) -> Options:

@@ -20,6 +20,7 @@ from ._connection import Connection
 from ._errors import Code, HoldfastError
 from ._options import VERSION, Event, Options, logger
 from ._threads import resolve
+from ._tls import Tls
 
 CONTROL_PATH = "$control"
 MODE: Frame = {"queuetype": "distribute", "extended": True, "batch": True}  # in the login of a publisher or consumer
@@ -42,7 +43,7 @@ class Cluster:
 
     def __init__(self, options: Options) -> None:
         self.options = options
-        self.tls = options.new_tls_context()
+        self.tls = Tls(options.ca)
         self.has_connected = False
         # Selects the address at which a new Reconnector starts. Each successful login updates it, so that a dead node
         # delays only one connection.

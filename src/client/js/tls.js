@@ -1,0 +1,40 @@
+// The TLS state that all connections of a client share: the trusted certificate authorities and the resumable sessions.
+import { checkServerIdentity, createSecureContext } from "node:tls";
+
+export class Tls {
+  #secureContext;
+  // The latest TLS session for each server certificate that the client has verified: { certificate, ticket }. The key is
+  // the host name under which the certificate was verified.
+  #sessions = new Map();
+
+  /** ca contains the trusted certificates in PEM format. If it is undefined, Node's default trust store applies. */
+  constructor(ca) {
+    this.#secureContext = createSecureContext({ ca });
+  }
+
+  /**
+   * Prepares a connection to the URL. Returns the options for tls.connect(), and a function save(socket) that stores the
+   * connection's TLS session. Call save() after the server has sent data, because the session ticket precedes that data.
+   */
+  prepare(url) {
+    const host = new URL(url).hostname.replace(/^\[|\]$/g, "");
+    const offered = this.#sessions.get(host) ?? this.#findSessionFor(host);
+    let certificate = offered?.certificate;
+    const options = {
+      secureContext: this.#secureContext,
+      session: offered?.ticket,
+      // Node calls this function only in a full handshake.
+      checkServerIdentity: (name, presented) => checkServerIdentity(name, (certificate = presented)),
+    };
+    return { options, save: (socket) => this.#sessions.set(host, { certificate, ticket: socket.getSession() }) };
+  }
+
+  /**
+   * Returns a session with another node whose certificate is also valid for the host. The check is essential, because
+   * the server presents no certificate when it resumes a session.
+   */
+  #findSessionFor(host) {
+    const isValid = ({ certificate }) => certificate && checkServerIdentity(host, certificate) === undefined;
+    return [...this.#sessions.values()].find(isValid);
+  }
+}
