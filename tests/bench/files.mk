@@ -41,6 +41,7 @@ bench: all tests/bench/bench-message tests/bench/bench-leases tests/bench/bench-
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/throughput.mjs $(if $(BENCH),--rounds 1 --seconds 2)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/growth.mjs $(BENCH)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/gaps.mjs $(if $(BENCH),5,50)
+	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/reconnect.mjs $(if $(BENCH),--rounds 1)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/protocols.mjs $(BENCH)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/noisy_neighbor.mjs $(if $(BENCH),--seconds 2)
 	tests/bench/bench-leases $(if $(BENCH),100000)
