@@ -191,7 +191,14 @@ step_write(struct peer_link *l)
     if (l->state != LINK_HELLO && l->state != LINK_OPEN)
         return;
     uint64_t sent_before = l->tls_io.sent_bytes;
+    /* OpenSSL writes each TLS record with its own system call. Corking joins the records
+     * into fewer TCP segments, each of which can wake the peer. */
+    bool is_corked = l->out.bytes > OUTQ_GATHER_BYTES;
+    if (is_corked)
+        sock_cork(l->fd, true);
     enum status status = tls_io_out(&l->tls_io, l->ssl, &l->out, &l->is_blocked);
+    if (is_corked)
+        sock_cork(l->fd, false);
     if (l->tls_io.sent_bytes != sent_before)
         l->keepalive.is_moving = true;
     if (status != ST_OK && status != ST_AGAIN)

@@ -30,6 +30,12 @@ sock_tune(int fd)
     set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, SOCK_USER_TIMEOUT_MS);
 }
 
+void
+sock_cork(int fd, bool is_corked)
+{
+    set_option(fd, IPPROTO_TCP, TCP_CORK, is_corked);
+}
+
 int
 sock_connect(const struct sockaddr_storage *addr, int *ret_fd)
 {

@@ -6,6 +6,7 @@
 
 #include "base/status.h"
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <sys/socket.h>
 
@@ -24,6 +25,10 @@ int sock_accept(int listener, struct sockaddr_storage *ret_addr, int *ret_fd) MU
 
 /* Enables TCP_NODELAY, TCP keepalives and TCP_USER_TIMEOUT. Errors are ignored. */
 void sock_tune(int fd);
+
+/* While is_corked is true, makes the kernel send only full TCP segments. Setting it to
+ * false sends the remaining bytes immediately. */
+void sock_cork(int fd, bool is_corked);
 /* Returns and clears the pending error of a socket, or returns 0 if there is none. */
 int sock_error(int fd);
 /* Returns the number of written bytes that the peer's kernel has not acknowledged, or 0
