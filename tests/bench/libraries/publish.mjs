@@ -15,7 +15,8 @@ if (system === "holdfast") {
   const queue = client.queue(name);
   publish = () => queue.publish(body);
 } else {
-  client = await connectNats({ servers: url, tls: { caFile: process.env.HOLDFAST_CA } });
+  // By default, this client captures a stack trace for each request.
+  client = await connectNats({ servers: url, noAsyncTraces: true, tls: { caFile: process.env.HOLDFAST_CA } });
   const stream = jetstream(client, { timeout: 60000 });
   publish = () => stream.publish(name, body);
 }
