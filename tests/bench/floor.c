@@ -12,8 +12,9 @@
  *    sends it to the followers. A follower that forwarded it receives only the checksum.
  * 3. Each follower verifies the checksum, writes its log and reports to the leader. With
  *    fsync=1, every node calls fdatasync once per iteration of its event loop.
- * 4. When one follower has stored the batch, the leader sends the reply, and delivers
- *    the messages to the next consumer. Followers relay these frames to their clients.
+ * 4. When one follower has stored the batch, the leader sends the reply, which a
+ *    follower relays to its client. The consumers receive the batches of publishes in
+ *    turn. The consumer's node builds the deliveries from its own copy of the batch.
  *
  * All connections use TLS. There are no queues, ids, limits, snapshots or threads. Each
  * log is one file that is overwritten in a circle. The nodes trust their input. */
@@ -23,6 +24,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/ssl.h>
@@ -41,7 +43,6 @@
 #define PENDING_MAX  (1u << 17)
 #define LOG_BYTES    (64u << 20)
 #define RECORD_BYTES 16384
-#define READ_BYTES   (256u << 10)
 
 /* A frame between nodes is a header and a payload. */
 struct header {
@@ -54,15 +55,28 @@ struct header {
 enum kind {
     SUBSCRIBE, /* To the leader: the client is a consumer. */
     REQUEST,   /* To the leader: the payload is a batch from the client. */
-    ENTRY,     /* To a follower: the payload is a batch, and the value its checksum. */
-    STORED,    /* To the leader: the value is the number of stored entries. */
-    OUTPUT,    /* To a follower: the payload is a WebSocket frame for the client. */
+    /* To a follower: the payload is a batch, and the value is its checksum. The client
+     * is the consumer of the batch, or 0 for a batch of acks. */
+    ENTRY,
+    STORED,  /* To the leader: the value is the number of stored entries. */
+    OUTPUT,  /* To a follower: the payload is a WebSocket frame for the client. */
+    DELIVER, /* To a follower: its oldest undelivered batch is committed. */
 };
 
 struct connection {
     SSL *ssl; /* NULL if the slot is free. */
     struct bytes in, out;
     size_t out_done;
+};
+
+struct pending {
+    struct blob *batch;
+    uint16_t client, consumer;
+};
+
+struct ring {
+    struct pending items[PENDING_MAX];
+    uint32_t first, end;
 };
 
 struct node {
@@ -73,13 +87,10 @@ struct node {
     int log_fd;
     size_t log_at;
     uint32_t written, reported; /* Numbers of log entries. */
-    /* A ring of batches. The leader keeps each batch until its commit. A follower keeps
-     * the batches that it has forwarded until the leader sends their entries. */
-    struct {
-        struct blob *batch;
-        uint16_t client;
-    } pending[PENDING_MAX];
-    uint32_t pending_first, pending_end;
+    /* The leader keeps each batch until its commit. A follower keeps the batches that it
+     * has forwarded until the leader sends their entries. */
+    struct ring pending;
+    struct ring undelivered; /* On a follower, the stored batches for its consumers. */
     uint16_t consumers[NODES * SLOTS];
     unsigned consumer_count, next_consumer;
 };
@@ -100,17 +111,18 @@ send_peer(struct node *n, unsigned peer, struct header h, const void *payload)
     bytes_put(&n->slots[peer].out, payload, h.size);
 }
 
-/* On the leader, starts a batch for a client of any node. Returns the space for its
- * entries, which have entry_bytes each. */
+/* Starts a batch for a client, which on the leader may be a follower's client. Returns
+ * the space for its entries, which have entry_bytes each. */
 static uint8_t *
 begin_batch(
     struct node *n, uint16_t client, uint8_t kind, uint16_t count, size_t entry_bytes)
 {
     size_t size = 3 + count * entry_bytes;
     size_t width = size < 126 ? 0 : size < 65536 ? 2 : 8;
-    struct bytes *out = &n->slots[client < SLOTS ? client : client / SLOTS].out;
+    bool is_local = client / SLOTS == n->id;
+    struct bytes *out = &n->slots[is_local ? client % SLOTS : client / SLOTS].out;
     struct header h = {(uint32_t)(2 + width + size), 0, OUTPUT, client};
-    if (client >= SLOTS)
+    if (!is_local)
         bytes_put(out, &h, sizeof h);
     bytes_put_u8(out, 0x82);
     bytes_put_u8(out, width == 0 ? (uint8_t)size : width == 2 ? 126 : 127);
@@ -147,11 +159,16 @@ flush(struct connection *c)
 /* --- Replication --- */
 
 static void
-push_pending(struct node *n, uint16_t client, struct blob *batch)
+push(struct ring *r, struct pending item)
 {
-    check(n->pending_end - n->pending_first < PENDING_MAX, "too many pending batches");
-    n->pending[n->pending_end % PENDING_MAX].client = client;
-    n->pending[n->pending_end++ % PENDING_MAX].batch = batch;
+    check(r->end - r->first < PENDING_MAX, "too many pending batches");
+    r->items[r->end++ % PENDING_MAX] = item;
+}
+
+static struct pending
+pop(struct ring *r)
+{
+    return r->items[r->first++ % PENDING_MAX];
 }
 
 static void
@@ -170,7 +187,10 @@ write_log(struct node *n, struct slice batch)
 static void
 submit(struct node *n, uint16_t client, struct blob *batch)
 {
-    push_pending(n, client, batch);
+    struct pending p = {batch, client, 0};
+    if (n->id == 0 && batch->data[0] == LOAD_PUBLISHES)
+        p.consumer = n->consumers[n->next_consumer++ % n->consumer_count];
+    push(&n->pending, p);
     if (n->id != 0) {
         send_peer(n, 0, (struct header){batch->size, 0, REQUEST, client}, batch->data);
         return;
@@ -178,50 +198,65 @@ submit(struct node *n, uint16_t client, struct blob *batch)
     uint32_t crc = crc32c(0, batch->data, batch->size);
     for (unsigned peer = 1; peer < NODES; peer++) {
         uint32_t size = client / SLOTS == peer ? 0 : batch->size;
-        send_peer(n, peer, (struct header){size, crc, ENTRY, client}, batch->data);
+        send_peer(n, peer, (struct header){size, crc, ENTRY, p.consumer}, batch->data);
     }
     write_log(n, blob_slice(batch));
 }
 
 static void
-store_entry(struct node *n, struct slice batch, uint32_t crc)
+store_entry(struct node *n, struct header h, struct slice batch)
 {
     struct blob *own = NULL;
     if (batch.size == 0) {
-        own = n->pending[n->pending_first++ % PENDING_MAX].batch;
+        own = pop(&n->pending).batch;
         batch = blob_slice(own);
     }
-    check(crc32c(0, batch.data, batch.size) == crc, "a checksum is wrong");
+    check(crc32c(0, batch.data, batch.size) == h.value, "a checksum is wrong");
     write_log(n, batch);
-    blob_put(own);
+    if (h.client / SLOTS == n->id)
+        push(&n->undelivered,
+             (struct pending){own != NULL ? own : blob_copy(batch), 0, h.client});
+    else
+        blob_put(own);
 }
 
-/* Sends the reply to the oldest pending batch, and the deliveries of its publishes. */
+/* Sends a batch of publishes to its consumer, which is on this node, and frees it. */
+static void
+deliver(struct node *n, struct pending p)
+{
+    uint16_t count = get_u16(p.batch->data + 1);
+    const uint8_t *publish = p.batch->data + 3 + 8;
+    uint32_t size = get_u32(publish + 2); /* All bodies have the same size. */
+    uint8_t *out =
+        begin_batch(n, p.consumer, LOAD_DELIVERIES, count, LOAD_DELIVERY_BYTES + size);
+    for (uint16_t i = 0; i < count; i++) {
+        memset(out, 0, LOAD_DELIVERY_BYTES);
+        put_u32(out + LOAD_DELIVERY_BYTES - 4, size);
+        memcpy(out + LOAD_DELIVERY_BYTES, publish + LOAD_PUBLISH_BYTES, size);
+        out += LOAD_DELIVERY_BYTES + size;
+        publish += LOAD_PUBLISH_BYTES + size;
+    }
+    blob_put(p.batch);
+}
+
+/* Sends the reply to the oldest pending batch, and has its publishes delivered. */
 static void
 commit_next(struct node *n)
 {
-    uint16_t client = n->pending[n->pending_first % PENDING_MAX].client;
-    struct blob *batch = n->pending[n->pending_first++ % PENDING_MAX].batch;
-    bool is_publish = batch->data[0] == LOAD_PUBLISHES;
-    uint16_t count = get_u16(batch->data + 1);
+    struct pending p = pop(&n->pending);
+    bool is_publish = p.batch->data[0] == LOAD_PUBLISHES;
+    uint16_t count = get_u16(p.batch->data + 1);
     size_t result_bytes = is_publish ? 2 + LOAD_ID_BYTES : 2;
     uint8_t kind = is_publish ? LOAD_CONFIRMS : LOAD_ACK_RESULTS;
-    memset(begin_batch(n, client, kind, count, result_bytes), 0, count * result_bytes);
-    if (is_publish) {
-        const uint8_t *publish = batch->data + 3 + 8;
-        uint32_t size = get_u32(publish + 2); /* All bodies have the same size. */
-        uint16_t consumer = n->consumers[n->next_consumer++ % n->consumer_count];
-        uint8_t *out = begin_batch(n, consumer, LOAD_DELIVERIES, count,
-                                   LOAD_DELIVERY_BYTES + size);
-        for (uint16_t i = 0; i < count; i++) {
-            memset(out, 0, LOAD_DELIVERY_BYTES);
-            put_u32(out + LOAD_DELIVERY_BYTES - 4, size);
-            memcpy(out + LOAD_DELIVERY_BYTES, publish + LOAD_PUBLISH_BYTES, size);
-            out += LOAD_DELIVERY_BYTES + size;
-            publish += LOAD_PUBLISH_BYTES + size;
-        }
+    memset(begin_batch(n, p.client, kind, count, result_bytes), 0,
+           count * result_bytes);
+    if (is_publish && p.consumer < SLOTS) {
+        deliver(n, p);
+        return;
     }
-    blob_put(batch);
+    if (is_publish)
+        send_peer(n, p.consumer / SLOTS, (struct header){.kind = DELIVER}, "");
+    blob_put(p.batch);
 }
 
 /* --- Input --- */
@@ -242,10 +277,12 @@ handle_peer_frame(struct node *n, struct slice in)
     else if (h.kind == REQUEST)
         submit(n, h.client, blob_copy(payload));
     else if (h.kind == ENTRY)
-        store_entry(n, payload, h.value);
+        store_entry(n, h, payload);
+    else if (h.kind == DELIVER)
+        deliver(n, pop(&n->undelivered));
     else if (h.kind == OUTPUT)
         bytes_put_slice(&n->slots[h.client % SLOTS].out, payload);
-    while (h.kind == STORED && n->pending_first < h.value)
+    while (h.kind == STORED && n->pending.first < h.value)
         commit_next(n);
     return sizeof h + h.size;
 }
@@ -402,7 +439,6 @@ new_tls(const char *cert_file, const char *key_file)
     (void)SSL_CTX_set_mode(tls, SSL_MODE_ENABLE_PARTIAL_WRITE |
                                     SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     SSL_CTX_set_read_ahead(tls, 1);
-    SSL_CTX_set_default_read_buffer_len(tls, READ_BYTES);
     return tls;
 }
 
@@ -441,6 +477,9 @@ main(int argc, char **argv)
     pid_t pids[NODES] = {getpid()};
     require(argc > 3, "usage", slice_from_text("see the first lines of floor.c"));
     (void)signal(SIGPIPE, SIG_IGN);
+    /* Keep freed memory in the heap, so that new batches cause no page faults. */
+    (void)mallopt(M_MMAP_THRESHOLD, 32 << 20);
+    (void)mallopt(M_TRIM_THRESHOLD, 256 << 20);
     n.is_syncing = load_number_option(argv, "fsync", 0) == 1;
     n.tls = new_tls(argv[1], argv[2]);
     for (unsigned id = 0; id < NODES; id++)
