@@ -12,6 +12,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "net/socket.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -126,6 +127,10 @@ write_out(struct conn *c)
 {
     uint64_t before = c->socket_written;
     bool is_accepted = true;
+    /* Let several records share each TCP segment, which costs the kernel less. */
+    bool is_corked = conn_unsent_bytes(c) > OUTPUT_RECORD_BYTES;
+    if (is_corked)
+        socket_cork(c->fd, true);
     while (is_accepted && conn_unsent_bytes(c) > 0) {
         struct slice record = output_next(&c->stream.out);
         size_t taken = write_record(c, record.data, record.size);
@@ -134,6 +139,8 @@ write_out(struct conn *c)
     }
     if (c->state == CONN_DEAD)
         return;
+    if (is_corked)
+        socket_cork(c->fd, false);
     conn_account(c);
     if (is_accepted || c->socket_written != before || !c->is_blocked)
         c->last_write_ms = worker_now_ms(c->worker);

@@ -49,6 +49,12 @@ socket_tune(int fd)
     set_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_MAX_BYTES);
 }
 
+void
+socket_cork(int fd, bool is_corked)
+{
+    set_option(fd, IPPROTO_TCP, TCP_CORK, is_corked);
+}
+
 enum status
 socket_split(const char *text, char ret_host[128], char ret_port[8])
 {

@@ -34,6 +34,9 @@ enum status socket_listen(const char *text, int *ret_fd) MUST_USE;
 /* Sets the TCP options of a client socket: no delay, keepalive, user timeout and a
  * limit on unsent data. */
 void socket_tune(int fd);
+
+/* Sets TCP_CORK. A corked socket holds back a partial TCP segment until it is uncorked. */
+void socket_cork(int fd, bool is_corked);
 /* Returns the monotonic time in ms at which the socket last received data, or the
  * current time if that is unknown. */
 uint64_t socket_last_received_ms(int fd);
