@@ -72,6 +72,8 @@ forward_message(struct forwarding *p, struct leader_queue *lq, const struct mess
     record.type = RECORD_PUBLISH;
     record.queue = lq->queue->number;
     record.publish = message_publish(m);
+    /* The body's checksum was computed when the message was published. */
+    assert(record_publish_is_intact(&record.publish));
     batch_add(p->b, lq, &record);
     if (m->delivery.lease > 0)
         forward_lease(p->b, m);

@@ -257,7 +257,6 @@ record_publish_put(struct bytes *out,
         put_u32(location + 8, publish->location.offset);
         blocks.location = slice_of(location, sizeof location);
     }
-    assert(record_publish_is_intact(publish));
     uint8_t *fixed = bytes_extend(out, FIXED_BYTES);
     memcpy(fixed, publish->id.b, UUID_SIZE);
     put_u64(fixed + 16, publish->order);

@@ -149,8 +149,8 @@ void record_publish_set_body(struct record_publish *publish,
 void record_publish_set_attributes(struct record_publish *publish,
                                    uint8_t kind,
                                    struct slice attributes);
-/* Returns true if the body matches its CRC-32C. The encoder asserts this. The decoder
- * does not check it, so that a message with a corrupt body can still be identified. */
+/* Returns true if the body matches its CRC-32C. The decoder does not check this, so
+ * that a message with a corrupt body can still be identified. */
 bool record_publish_is_intact(const struct record_publish *publish);
 
 /* --- Internal to src/queue. man/holdfast-files.5 defines the encodings --- */

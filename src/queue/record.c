@@ -471,6 +471,8 @@ entry_add(struct bytes *out, const struct record *record)
     size_t record_at = out->size;
     assert(record_at >= ENTRY_HEADER_BYTES);
     assert(record_is_valid(record) && "followers would reject this record");
+    assert(!decodes_always || record->type != RECORD_PUBLISH ||
+           record_publish_is_intact(&record->publish));
     put_record(out, record);
     assert(!decodes_always || decodes_from(out, record_at));
     put_u32(out->data + 4, entry_count(out) + 1);
