@@ -263,9 +263,12 @@ json_parse(struct json_object *o, struct slice text)
 const struct json_member *
 json_find(const struct json_object *o, const char *key)
 {
-    struct slice name = slice_from_text(key);
-    for (size_t i = 0; i < o->count; i++)
-        if (slice_equal(o->members[i].key, name))
+    for (size_t i = 0; i < o->count; i++) {
+        struct slice name = o->members[i].key;
+        /* Most keys differ in their first byte, which saves measuring the length of `key`. */
+        if ((name.size == 0 || name.data[0] == (uint8_t)key[0]) &&
+            slice_equal(name, slice_from_text(key)))
             return &o->members[i];
+    }
     return NULL;
 }

@@ -120,6 +120,11 @@ enum status
 json_integer(struct slice number_text, int64_t *ret_value)
 {
     size_t size = number_text.size;
+    if (size == 1 &&
+        is_digit(number_text.data[0])) { /* Such as "ack" and "durability". */
+        *ret_value = number_text.data[0] - '0';
+        return ST_OK;
+    }
     if (size == 0 || json_number_size(number_text) != size)
         return ST_INVALID;
     struct decimal d = read_decimal(number_text);

@@ -265,11 +265,12 @@ is_special(uint8_t c)
     return c < 0x20 || c == '"' || c == '\\';
 }
 
-/* Returns a mask with all bits set in each byte that needs escaping. */
+/* Returns a mask with all bits set in each byte that needs escaping. Inverting bit 1 turns the
+ * quote (0x22) into 0x20 and keeps the control characters below 0x20, so one comparison finds both. */
 static inline vec16_words
 special_of(vec16 v)
 {
-    return (vec16_words)((v < 0x20) | (v == '"') | (v == '\\'));
+    return (vec16_words)(((v ^ 2) <= 0x20) | (v == '\\'));
 }
 
 static inline bool
@@ -301,8 +302,14 @@ json_plain_size(struct slice s)
 {
     const uint8_t *p = s.data;
     const uint8_t *end = slice_end(s);
-    /* Skip 64 bytes at a time while none needs escaping, which is the common case in a
-     * message body. */
+    if (s.size >= 16) {
+        /* Keys are short, and a body that is itself JSON has a quote every few bytes. */
+        size_t plain = first_special(load_vec16(p));
+        if (plain < 16)
+            return plain;
+        p += 16;
+    }
+    /* Skip 64 bytes at a time while none needs escaping. */
     while (end - p >= 64 && is_plain_64(p))
         p += 64;
     while (end - p >= 16) {

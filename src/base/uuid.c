@@ -37,17 +37,25 @@ uuid7_sequence(const struct uuid *id)
 static const uint8_t digit_at[UUID_SIZE] = {0,  2,  4,  6,  9,  11, 14, 16,
                                             19, 21, 24, 26, 28, 30, 32, 34};
 
+/* clang-format off */
+#define PAIRS(high) \
+    high "0", high "1", high "2", high "3", high "4", high "5", high "6", high "7", \
+    high "8", high "9", high "a", high "b", high "c", high "d", high "e", high "f"
+
+/* The two hexadecimal digits of each byte value. */
+static const char digit_pairs[256][3] = {
+    PAIRS("0"), PAIRS("1"), PAIRS("2"), PAIRS("3"), PAIRS("4"), PAIRS("5"), PAIRS("6"), PAIRS("7"),
+    PAIRS("8"), PAIRS("9"), PAIRS("a"), PAIRS("b"), PAIRS("c"), PAIRS("d"), PAIRS("e"), PAIRS("f"),
+};
+/* clang-format on */
+
 void
 uuid_format(const struct uuid *id, char out[UUID_TEXT_SIZE])
 {
-    static const char digits[] = "0123456789abcdef";
     /* Unrolling turns the offsets into constants. This function runs for each message. */
 #pragma GCC unroll 16
-    for (int i = 0; i < UUID_SIZE; i++) {
-        uint8_t byte = id->b[i];
-        out[digit_at[i]] = digits[byte >> 4];
-        out[digit_at[i] + 1] = digits[byte & 15];
-    }
+    for (int i = 0; i < UUID_SIZE; i++)
+        memcpy(out + digit_at[i], digit_pairs[id->b[i]], 2);
     out[8] = out[13] = out[18] = out[23] = '-';
 }
 
@@ -76,6 +84,7 @@ uuid_parse(struct slice text, struct uuid *ret_id)
     if (text.size != UUID_TEXT_SIZE || text.data[8] != '-' || text.data[13] != '-' ||
         text.data[18] != '-' || text.data[23] != '-')
         return ST_INVALID;
+#pragma GCC unroll 16
     for (int i = 0; i < UUID_SIZE; i++) {
         unsigned high = hex_value(text.data[digit_at[i]]);
         unsigned low = hex_value(text.data[digit_at[i] + 1]);

@@ -61,6 +61,9 @@ bool
 field_id(struct request_parser *p, const struct json_member *m, struct uuid *ret_id)
 {
     struct slice text;
+    /* Clients rarely escape the characters of an id, so try the raw text first. */
+    if (m != NULL && m->type == JSON_STRING && uuid_parse(m->value, ret_id) == ST_OK)
+        return true;
     return field_text(p, m, UUID_TEXT_SIZE, &text) && uuid_parse(text, ret_id) == ST_OK;
 }
 

@@ -242,23 +242,18 @@ typedef uint8_t byte_vector __attribute__((vector_size(16)));
 static void
 unmask(uint8_t *p, size_t size, const uint8_t mask[MASK_BYTES])
 {
-    byte_vector m, v[4];
+    byte_vector m, v;
     for (size_t i = 0; i < sizeof(m); i += MASK_BYTES)
         memcpy((uint8_t *)&m + i, mask, MASK_BYTES);
     size_t at = 0;
-    for (; size - at >= sizeof(v); at += sizeof(v)) {
-        memcpy(v, p + at, sizeof(v));
-        v[0] ^= m;
-        v[1] ^= m;
-        v[2] ^= m;
-        v[3] ^= m;
-        memcpy(p + at, v, sizeof(v));
+#pragma GCC unroll 4
+    for (; at < size / sizeof(v) * sizeof(v); at += sizeof(v)) {
+        memcpy(&v, p + at, sizeof(v));
+        v ^= m;
+        memcpy(p + at, &v, sizeof(v));
     }
-    for (; size - at >= sizeof(m); at += sizeof(m)) {
-        memcpy(v, p + at, sizeof(m));
-        v[0] ^= m;
-        memcpy(p + at, v, sizeof(m));
-    }
+    for (; size - at >= MASK_BYTES; at += MASK_BYTES)
+        put_u32(p + at, get_u32(p + at) ^ get_u32(mask));
     for (; at < size; at++)
         p[at] ^= mask[at % MASK_BYTES];
 }

@@ -36,16 +36,17 @@ put_begin(const struct request *r, struct bytes *out)
     bytes_put_u8(out, ',');
 }
 
-/* Appends the text `before`, then the id, then the text `after`. */
-static void
+/* Appends the text `before`, then the id, then the text `after`. Inlining lets the compiler
+ * compute the lengths of the texts. */
+static inline void
 put_id_field(struct bytes *out,
              const char *before,
              const struct uuid *id,
              const char *after)
 {
-    bytes_put_text(out, before);
-    (void)put_id(bytes_extend(out, UUID_TEXT_SIZE), id);
-    bytes_put_text(out, after);
+    uint8_t *at = bytes_extend(out, strlen(before) + UUID_TEXT_SIZE + strlen(after));
+    at = put_id(put_data(at, before, strlen(before)), id);
+    (void)put_data(at, after, strlen(after));
 }
 
 static void
