@@ -10,8 +10,10 @@ struct slice
 http_header(const struct http_request *r, const char *name)
 {
     struct slice found = {NULL, 0};
+    size_t size = strlen(name);
     for (size_t i = 0; i < r->header_count; i++) {
-        if (!header_token_equal(r->headers[i].name, name))
+        if (r->headers[i].name.size != size ||
+            !header_token_equal(r->headers[i].name, name))
             continue;
         if (found.data != NULL)
             return slice_of(NULL, 0);

@@ -443,6 +443,22 @@ use_header(struct http_conn *c,
     }
 }
 
+/* Returns the first CR LF CR LF in text, or NULL. For a typical header section, a search for each
+ * line feed is several times faster than memmem(). */
+static const uint8_t *
+find_header_end(struct slice text)
+{
+    for (size_t at = 3; at < text.size; at++) {
+        const uint8_t *lf = memchr(text.data + at, '\n', text.size - at);
+        if (lf == NULL)
+            break;
+        if (memcmp(lf - 3, "\r\n\r", 3) == 0)
+            return lf - 3;
+        at = (size_t)(lf - text.data);
+    }
+    return NULL;
+}
+
 /* Parses a header section. Returns false if it must wait for more input or for output
  * space. */
 static bool
@@ -460,7 +476,7 @@ step_header(struct http_conn *c, struct slice *data, struct http_io *io)
     }
     size_t seen =
         data->size < LIMIT_HTTP_HEADER_BYTES ? data->size : LIMIT_HTTP_HEADER_BYTES;
-    const uint8_t *end = memmem(data->data, seen, "\r\n\r\n", 4);
+    const uint8_t *end = find_header_end(slice_of(data->data, seen));
     size_t size = end == NULL ? seen : (size_t)(end - data->data) + 2;
     struct slice header = slice_of(data->data, size);
     if (header_is_invalid(header)) {

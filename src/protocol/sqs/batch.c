@@ -58,6 +58,8 @@ batch_save_entry(struct request_state *a,
     }
     if (saved->error.text != NULL)
         saved->text_size = (uint16_t)(strlen(saved->error.text) + 1);
+    if (a->more.size == 0)
+        bytes_reserve(&a->more, a->in->entry_count * sizeof *saved);
     bytes_put(&a->more, saved, sizeof *saved);
     bytes_put(&a->more, saved->error.text, saved->text_size);
 }
@@ -160,7 +162,7 @@ put_list(struct response_state *b, const struct api_request *api_request, bool i
     struct saved_entry saved;
     size_t at = 0; /* The index in api_request->results. */
     size_t count = 0;
-    if (is_valid)
+    if (is_valid && b->out.is_xml) /* The items of a JSON array have no name. */
         snprintf(item, sizeof(item), "%sResultEntry", sqs_action_name(b->saved.action));
     for (struct reader r = reader_of(b->more); reader_left(&r) > 0;) {
         read_saved_entry(&r, &saved);

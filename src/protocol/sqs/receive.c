@@ -364,7 +364,6 @@ put_message(struct response_state *b, const struct api_message *m)
     content_init(&content, &m->handle.id, m->body, &m->fields, ATTRIBUTES_SQS);
     struct sqs_block stored = stored_of(b, m, &content);
     struct body body = body_of(b, &content);
-    bytes_reserve(b->out.out, body.wire.size + AROUND_BYTES);
     output_item_begin(&b->out, "Message");
     uuid_format(&m->handle.id, id);
     output_text(&b->out, "MessageId", slice_of(id, sizeof(id)));
@@ -385,6 +384,10 @@ receive_respond(struct response_state *b, struct api_request *api_request)
         return fault_of_code(api_request->code);
     if (api_request->message_count == 0)
         return sqs_no_error();
+    size_t estimated_bytes = 0;
+    for (uint32_t i = 0; i < api_request->message_count; i++)
+        estimated_bytes += api_request->messages[i].body->size + AROUND_BYTES;
+    bytes_reserve(b->out.out, estimated_bytes);
     output_list_begin(&b->out, "Messages");
     for (uint32_t i = 0; i < api_request->message_count; i++)
         put_message(b, &api_request->messages[i]);

@@ -20,7 +20,10 @@
 #define PERMISSIONS_ANY                                                                \
     (ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
 /* A larger scratch buffer is freed after the exchange. */
-#define STORED_BYTES (256u << 10)
+#define STORED_BYTES  (256u << 10)
+/* The initial capacities of a response's headers and body, which suffice for SendMessage. */
+#define HEADERS_BYTES 112
+#define BODY_BYTES    120
 
 /* The parameter that names an action's queue. */
 enum queue_parameter {
@@ -201,6 +204,7 @@ static void
 put_headers(struct http_exchange *x, bool is_xml, const char *id)
 {
     struct bytes *h = &x->response.headers;
+    bytes_reserve(h, HEADERS_BYTES);
     bytes_put_text(h, is_xml ? "Content-Type: text/xml\r\n"
                              : "Content-Type: " JSON_TYPE "\r\n");
     bytes_put_text(h, "x-amzn-RequestId: ");
@@ -249,6 +253,7 @@ static void
 begin_response(struct response_state *b)
 {
     const char *name = sqs_action_name(b->saved.action);
+    bytes_reserve(b->out.out, BODY_BYTES);
     if (!b->out.is_xml) {
         bytes_put_u8(b->out.out, '{');
         return;
