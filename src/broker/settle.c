@@ -34,12 +34,15 @@ is_stale(const struct message *m, const struct settle_fields *settle)
 static struct message *
 find_unacked(const struct client *c, const struct settle_fields *settle)
 {
-    struct message *m =
-        settle->has_id ? queue_message(c->lq->queue, &settle->id) : NULL;
-    return m != NULL && m->state == MESSAGE_UNACKED &&
-                   m->consumer == c->consumer->session
-               ? m
-               : NULL;
+    const struct session *x = c->consumer->session;
+    if (!settle->has_id || list_is_empty(&x->unacked))
+        return NULL;
+    /* Most consumers settle their oldest message, which needs no hash lookup. */
+    struct message *m = CONTAINER_OF(x->unacked.head.next, struct message, in_unacked);
+    if (uuid_compare(&m->id, &settle->id) == 0)
+        return m;
+    m = queue_message(c->lq->queue, &settle->id);
+    return m != NULL && m->state == MESSAGE_UNACKED && m->consumer == x ? m : NULL;
 }
 
 struct message *
