@@ -1,5 +1,5 @@
 /* Runs the background thread, which does the slow disk work that must not delay the
- * log. It creates and removes segments and writes snapshots. It also maintains the
+ * log. It preallocates and deletes segments and writes snapshots. It also maintains the
  * disk reserve, a set of files that hold space for when the disk is full.
  *
  * Creating a segment has the highest priority. If the disk is full, a reserve file
@@ -88,9 +88,7 @@ create_segment(struct background *h, struct disk_job *job)
                                     .salt = job->salt,
                                     .cluster = d->cluster,
                                     .node_id = d->node_id};
-    int fd = disk_spare_segment(d, &header);
-    if (fd < 0 && errno == ENOENT)
-        fd = disk_create_segment(&d->sys, d->log_fd, &header, job->bytes);
+    int fd = disk_create_segment(&d->sys, d->log_fd, &header, job->bytes);
     if (fd < 0 && disk_errno_status(errno) == ST_FULL) {
         atomic_store(&d->is_full, true);
         fd = disk_reserve_segment(d, &header);
@@ -121,17 +119,17 @@ create_segments(struct background *h)
     }
 }
 
-/* Durably removes a segment from the log, and either deletes its file or keeps it as a
- * spare. Segments are removed oldest first, so a crash leaves a suffix of the log. */
+/* Deletes a segment durably. Segments are deleted oldest first, so a crash leaves a
+ * suffix of the log. */
 static void
 remove_segment(struct background *h, uint64_t number)
 {
     char name[DISK_NAME_MAX];
     disk_segment_name(number, name);
-    bool is_removed = disk_spare_keep(h->d, name) ||
-                      unlinkat(h->d->log_fd, name, 0) == 0 || errno == ENOENT;
-    if (!is_removed || fsync(h->d->log_fd) != 0)
+    if ((unlinkat(h->d->log_fd, name, 0) != 0 && errno != ENOENT) ||
+        fsync(h->d->log_fd) != 0) {
         disk_report_failure(h->d, "deleting a log segment", errno);
+    }
 }
 
 static void
@@ -185,7 +183,6 @@ maintain_reserve(struct background *h)
     bool is_due = now_ms >= h->check_at_ms || atomic_load(&h->d->is_starved);
     if (is_failed(h) || h->is_quitting || !is_due)
         return;
-    disk_spare_expire(h->d);
     disk_reserve_refill(h->d, h->prepare != NULL);
     h->check_at_ms =
         now_ms + (atomic_load(&h->d->is_full) ? FULL_CHECK_MS : SPACE_CHECK_MS);
@@ -217,7 +214,6 @@ disk_background_run(void *ctx)
     h->last = &h->first;
     h->local = disk_snapshot_writer_new(h->d, false);
     h->incoming = disk_snapshot_writer_new(h->d, true);
-    disk_spare_delete_all(h->d);
     while (!h->is_quitting) {
         wait_for_mail(h);
         receive_jobs(h);
@@ -233,7 +229,6 @@ disk_background_run(void *ctx)
             run_job(h, job);
         disk_job_free(job);
     }
-    disk_spare_delete_all(h->d);
     disk_snapshot_writer_free(h->local);
     disk_snapshot_writer_free(h->incoming);
     drop_all(h->first);

@@ -6,7 +6,6 @@
  *   log/N.seg         segments of the record stream
  *   snapshots/        INDEX-TERM.snap, in chunks
  *   reserve-N         space that is reserved for when the disk is full
- *   spare-N.tmp       the file of a trimmed segment, which will become a new segment
  *   quarantine-DATE/  a corrupt log and its snapshots, retained for inspection
  *
  * man/holdfast-files.5 describes the formats. The core thread calls the operations and

@@ -15,7 +15,6 @@ raft_disk_libraft_disk_a_SOURCES = \
 	raft/disk/scan.c \
 	raft/disk/snapshot_read.c raft/disk/snapshot_read.h \
 	raft/disk/snapshot_write.c \
-	raft/disk/spare.c \
 	raft/disk/sync.c \
 	raft/disk/thread.c \
 	raft/disk/writer.c

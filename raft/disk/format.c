@@ -93,7 +93,7 @@ record_header_put(uint8_t out[DISK_RECORD_HEADER_BYTES],
 bool
 record_header_get(const uint8_t *in, uint64_t salt, struct record_header *h)
 {
-    if (in[12] < RLOG_COMMAND || in[12] > RECORD_END_MARKER || in[13] > 1 ||
+    if (in[12] < RLOG_COMMAND || in[12] > RECORD_SYNC_MARKER || in[13] > 1 ||
         get_u32(in + 4) > LIMIT_ENTRY_BYTES || get_u32(in) != record_crc(in, salt))
         return false;
     h->size = get_u32(in + 4);
@@ -105,25 +105,6 @@ record_header_get(const uint8_t *in, uint64_t salt, struct record_header *h)
     h->term = get_u64(in + 32);
     h->synced = get_u64(in + 40);
     return true;
-}
-
-void
-unused_marker_put(uint8_t out[DISK_RECORD_HEADER_BYTES])
-{
-    record_header_put(out, &(struct record_header){.type = RECORD_END_MARKER}, 0);
-}
-
-bool
-segment_is_unused(const uint8_t *bytes, uint64_t size)
-{
-    uint8_t marker[DISK_RECORD_HEADER_BYTES];
-    uint64_t at = SEGMENT_HEADER_BYTES;
-    unused_marker_put(marker);
-    if (size - at >= sizeof marker && memcmp(bytes + at, marker, sizeof marker) == 0)
-        return true;
-    while (at < size && bytes[at] == 0)
-        at++;
-    return at == size;
 }
 
 void

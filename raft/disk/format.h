@@ -31,18 +31,17 @@ struct segment_header {
     uint64_t node_id;
 };
 
-/* The record type of an end marker. The other record types are those of enum rlog_type,
- * and they contain log entries. An end marker contains no entry. Every write to a segment
- * ends with one, and the next record overwrites it. The bytes after an end marker have no
- * meaning, because a reused file still contains its earlier records. */
-#define RECORD_END_MARKER 4
+/* The record type of a sync marker. The other record types are those of enum rlog_type,
+ * and they contain log entries. A sync marker contains no entry. It records how far the
+ * log has been fsynced, and the next record overwrites it. */
+#define RECORD_SYNC_MARKER 4
 
 struct record_header {
     uint32_t size;
     uint32_t crc; /* The checksum of the payload. */
     uint8_t type;
     bool is_sync;
-    /* The record's sequence number. An end marker repeats the number of the last
+    /* The record's sequence number. A sync marker repeats the number of the last
      * record. */
     uint64_t number;
     uint64_t index;
@@ -106,15 +105,6 @@ void record_header_put(uint8_t out[DISK_RECORD_HEADER_BYTES],
  * segment with this salt. */
 bool
 record_header_get(const uint8_t *in, uint64_t salt, struct record_header *h) MUST_USE;
-
-/* Encodes the end marker that follows the header of a reused segment until the first
- * record overwrites it. Its checksum does not depend on the segment's salt, so it can be
- * recognized even if the segment header is corrupt. */
-void unused_marker_put(uint8_t out[DISK_RECORD_HEADER_BYTES]);
-/* Returns true if no record has been written to a segment, which means that its header is
- * followed either by zeros only or by the marker of unused_marker_put(). `bytes` is the
- * whole file, and `size` is at least SEGMENT_HEADER_BYTES. */
-bool segment_is_unused(const uint8_t *bytes, uint64_t size);
 
 /* Encodes a meta file, which stores the node's identity and its Raft term and vote. */
 void disk_meta_put(uint8_t out[META_BYTES], const struct disk_meta *m);

@@ -12,7 +12,6 @@
  *   writer.c          the writer thread
  *   sync.c            the sync thread
  *   reserve.c         reserved space for a full disk
- *   spare.c           reusing the files of trimmed segments
  *   background.c      the background thread
  *   snapshot_write.c  writing snapshots (background thread)
  *   snapshot_read.c   reading a snapshot while the node runs
@@ -256,10 +255,6 @@ struct disk {
     /* A bit for each existing reserve file. Background thread only. */
     uint32_t reserve;
     uint32_t reserve_want;
-    /* The number of spare files, and the time at which one was last added or used.
-     * Background thread only. */
-    uint32_t spare_count;
-    uint64_t spare_used_us;
     _Atomic uint64_t free_bytes;
     _Atomic uint64_t reserve_bytes;
     /* True after a failure was reported. Nothing is written afterwards. */
@@ -490,24 +485,7 @@ bool disk_get_record(const struct disk *d,
  * bodies. */
 bool disk_is_salvaged(const struct disk *d, uint64_t segment, uint64_t offset);
 
-/* ---- spare.c (background thread) ---- */
-
-/* Moves a trimmed segment out of the log directory and keeps it as a spare. The caller
- * must fsync the log directory before the spare is used. Returns false, and changes
- * nothing, if the file is not wanted as a spare or cannot be moved. */
-bool disk_spare_keep(struct disk *d, const char *segment_name);
-/* Durably converts a spare into a segment. Returns a descriptor that the caller owns, or
- * -1 with errno set. errno is ENOENT if there is no spare. */
-int disk_spare_segment(struct disk *d, const struct segment_header *header);
-/* Deletes all spares, including those that an earlier process left behind. */
-void disk_spare_delete_all(struct disk *d);
-/* Deletes the spares if disk space is getting low or the log has stopped growing. */
-void disk_spare_expire(struct disk *d);
-
 /* ---- reserve.c ---- */
-
-/* Returns the free disk space in bytes, or UINT64_MAX if it is unknown. */
-uint64_t disk_free_bytes(const struct disk *d);
 
 /* Finds the existing reserve files, which hold space for when the disk is full, and
  * deletes any that are surplus or have the wrong size. Pass is_size_free as true if no

@@ -83,10 +83,8 @@ count_fitting(const struct disk *d, const struct rlog_entry *entries, uint32_t c
     uint32_t n = 0;
     for (; n < count && n < RECORDS_PER_JOB; n++) {
         uint64_t end = offset + record_bytes(entries[n].size);
-        /* The end marker must fit after the record. A record that is too large for any
-         * segment gets its own segment, whose file then grows. */
-        if (end + DISK_RECORD_HEADER_BYTES > d->segment_bytes &&
-            offset != SEGMENT_HEADER_BYTES)
+        /* A record that is larger than a segment gets its own segment. */
+        if (end > d->segment_bytes && offset != SEGMENT_HEADER_BYTES)
             break;
         offset = end;
     }

@@ -36,8 +36,9 @@ name_of(uint32_t i, char out[DISK_NAME_MAX])
     snprintf(out, DISK_NAME_MAX, "reserve-%u", i + 1);
 }
 
-uint64_t
-disk_free_bytes(const struct disk *d)
+/* Returns the free disk space in bytes, or UINT64_MAX if it is unknown. */
+static uint64_t
+free_bytes(const struct disk *d)
 {
     struct statvfs s;
     if (d->sys.fstatvfs(d->dir_fd, &s) != 0)
@@ -170,7 +171,7 @@ refill(struct disk *d)
     for (uint32_t i = 0; i < d->reserve_want; i++) {
         if ((d->reserve & 1u << i) != 0)
             continue;
-        if (disk_free_bytes(d) < d->segment_bytes)
+        if (free_bytes(d) < d->segment_bytes)
             return false;
         if (create_reserve_file(d, i) != 0) {
             if (disk_errno_status(errno) != ST_FULL)
@@ -188,13 +189,13 @@ disk_reserve_refill(struct disk *d, bool is_log_waiting)
 {
     /* True if a write of the log is waiting for space. */
     bool is_starved = atomic_load(&d->is_starved);
-    if (is_starved && disk_free_bytes(d) < d->segment_bytes)
+    if (is_starved && free_bytes(d) < d->segment_bytes)
         (void)disk_reserve_release(d);
     /* Do not recreate reserve files while the log is waiting for disk space, because
      * the log has priority. */
     bool is_complete = !is_starved && !is_log_waiting && refill(d);
     uint64_t min = d->segment_bytes * (atomic_load(&d->is_full) ? 2 : 1);
-    uint64_t available = disk_free_bytes(d);
+    uint64_t available = free_bytes(d);
     atomic_store(&d->free_bytes, available);
     atomic_store(&d->is_full, !is_complete || available < min);
 }

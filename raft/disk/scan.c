@@ -4,12 +4,11 @@
  * invalid record. If there is evidence that the record was synced, it is corrupt and
  * the node refuses to open the log. Otherwise it is a torn tail, which will be
  * truncated. The evidence can be any of these:
- * - An earlier or later record or end marker whose synced number includes the record.
+ * - An earlier or later record or sync marker whose synced number includes the record.
  * - A later segment with records, because a segment is synced before the next is used.
  * - The record number of a clean stop in the boot file.
- * - If the machine has not crashed, an intact later record or end marker, or a file that
- *   ends exactly where the record ends. A killed process leaves only a prefix of its
- *   writes.
+ * - If the machine has not crashed, an intact later record or the last byte of the
+ *   record's payload. A killed process leaves only a prefix of its writes.
  *
  * Record numbers have no gaps. Invalid bytes after the last record of a segment are
  * therefore harmless if the next segment continues with the next number.
@@ -294,23 +293,20 @@ is_known_durable(struct disk *d,
     struct record_header h;
     if (s->marked >= next)
         return true;
-    /* Every start truncates the last segment after its last intact record, which removes
-     * the end marker. A record that ends with its file was therefore once intact,
-     * unless the file still has its preallocated size. */
-    if (!d->boot.is_crashed && get_header(segment, bytes, offset, &h) &&
-        h.type != RECORD_END_MARKER && h.number == next &&
-        offset + record_bytes(h.size) == segment->bytes &&
-        segment->bytes != d->segment_bytes)
+    /* If the invalid record has a nonzero last byte and the machine has not crashed,
+     * the record was written completely. It is then corrupt, and not an interrupted
+     * write. */
+    if (!d->boot.is_crashed && get_header(segment, bytes, offset, &h) && h.size > 0 &&
+        h.type != RECORD_SYNC_MARKER && h.number == next &&
+        bytes[offset + DISK_RECORD_HEADER_BYTES + h.size - 1] != 0)
         return true;
     for (; offset + DISK_RECORD_HEADER_BYTES <= segment->bytes; offset += 8) {
         if (bytes[offset + 12] == 0 ||
             !record_header_get(bytes + offset, segment->salt, &h))
             continue;
-        if (h.synced >= next)
+        if (h.synced >= next || (h.type == RECORD_SYNC_MARKER && h.number >= next))
             return true;
-        bool is_later =
-            h.type == RECORD_END_MARKER ? h.number >= next : h.number > next;
-        if (!d->boot.is_crashed && is_later &&
+        if (!d->boot.is_crashed && h.type != RECORD_SYNC_MARKER && h.number > next &&
             disk_get_record(d, segment, bytes, offset, &h))
             return true;
     }
@@ -343,8 +339,8 @@ scan_records(struct disk *d,
     while (disk_get_record(d, segment, bytes, offset, &h)) {
         if (h.synced > s->marked)
             s->marked = h.synced;
-        if (h.type == RECORD_END_MARKER)
-            /* An end marker is always last, because the next record would overwrite
+        if (h.type == RECORD_SYNC_MARKER)
+            /* A sync marker is always last, because the next record would overwrite
              * it. */
             break;
         if (s->is_torn && h.number != s->number + 1)
@@ -375,7 +371,7 @@ scan_segment(struct disk *d, struct disk_scan *s, size_t i, struct disk_error *e
         return st;
     st = disk_check_segment(d, segment, bytes, e);
     if (st == ST_CORRUPT && i + 1 == s->segment_count &&
-        segment_is_unused(bytes, segment->bytes)) {
+        is_zero(bytes + SEGMENT_HEADER_BYTES, segment->bytes - SEGMENT_HEADER_BYTES)) {
         mem_free(bytes);
         return ST_OK; /* The segment is preallocated and unused. */
     }
@@ -386,9 +382,9 @@ scan_segment(struct disk *d, struct disk_scan *s, size_t i, struct disk_error *e
         st = bad_record(d, s, e, number, s->is_torn ? s->tail_offset : end,
                         "damaged record");
     }
-    /* If the records are followed by neither zeros nor an end marker, the rest of the
-     * segment is a torn tail: the remains of an interrupted write. */
-    if (st == ST_OK && !segment_is_unused(bytes, segment->bytes) &&
+    /* If the rest of the segment is neither zeros nor a valid record, it is a torn
+     * tail: the remains of an interrupted write. */
+    if (st == ST_OK && end < segment->bytes &&
         !is_zero(bytes + end, segment->bytes - end) &&
         !disk_get_record(d, segment, bytes, end, &h) && !s->is_torn) {
         s->is_torn = true;

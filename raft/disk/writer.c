@@ -22,11 +22,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#define GATHER_MAX      1023 /* IOV_MAX, less one element for the end marker. */
+#define GATHER_MAX      1024 /* The value of IOV_MAX. */
 #define GATHER_BYTES    (4u << 20)
 #define STUCK_RETRY_MS  100
-/* How long the writer must be idle before it rewrites the end marker to state that all
- * records are fsynced. */
+/* How long the writer must be idle before it writes a sync marker, a record that states
+ * how far the log is fsynced. */
 #define MARKER_AFTER_MS 20
 /* The writer calls fsync itself, instead of passing it to the sync thread, only if both
  * conditions hold:
@@ -44,10 +44,8 @@ struct writer {
     int fd;
     uint64_t segment;
     uint64_t salt;
-    /* The records that have been collected for the next pwritev() call, and the end
-     * marker that follows them. */
-    struct iovec iov[GATHER_MAX + 1];
-    uint8_t marker[DISK_RECORD_HEADER_BYTES];
+    /* The records that have been collected for the next pwritev() call. */
+    struct iovec iov[GATHER_MAX];
     int iov_count;
     uint64_t gather_offset;
     uint64_t gather_bytes;
@@ -101,26 +99,12 @@ report(struct writer *w, enum disk_done_kind kind, uint64_t position, uint64_t m
     disk_report(w->d, done);
 }
 
-/* Encodes the end marker for the last gathered record. `synced` is a record number up to
- * which the log is known to be fsynced, or 0. */
-static void
-encode_marker(struct writer *w, uint64_t synced)
-{
-    struct record_header marker = {
-        .type = RECORD_END_MARKER, .number = w->number, .synced = synced};
-    record_header_put(w->marker, &marker, w->salt);
-}
-
-/* Writes the gathered records and an end marker. Returns false if the disk is full. */
+/* Writes the gathered records. Returns false if the disk is full. */
 static bool
 write_gathered(struct writer *w)
 {
-    if (!w->is_stuck) {
-        encode_marker(w, 0);
-        w->iov[w->iov_count] = (struct iovec){w->marker, sizeof w->marker};
-        w->left =
-            (struct disk_pending_write){w->iov, w->iov_count + 1, w->gather_offset};
-    }
+    if (!w->is_stuck)
+        w->left = (struct disk_pending_write){w->iov, w->iov_count, w->gather_offset};
     disk_begin_busy(w->d, DISK_BUSY_WRITER);
     int rv = disk_write_resume(&w->d->sys, w->fd, &w->left);
     int error = errno;
@@ -258,20 +242,24 @@ request_sync(struct writer *w)
     disk_post(&w->d->syncer, job);
 }
 
-/* Rewrites the end marker when the writer is idle, so that it states that all records are
- * fsynced. If the last record is invalid after a machine crash, that marker proves that
- * the record is corrupt and not an interrupted write.
+/* Writes a sync marker after the last record when the writer is idle. The marker states
+ * that all records are fsynced, and the next record overwrites it. If the last record
+ * is invalid at startup, the marker proves that it is corrupt and not an interrupted
+ * write.
  *
- * On a full disk the old marker stays. That is safe, because a crash just before this
+ * On a full disk the marker is omitted. That is safe, because a crash just before this
  * write has the same effect. */
 static void
-mark_synced(struct writer *w)
+write_sync_marker(struct writer *w)
 {
-    if (is_failed(w) || w->fd < 0 || w->synced != w->position ||
-        w->offset == SEGMENT_HEADER_BYTES) /* The segment has no record to mark. */
+    uint8_t header[DISK_RECORD_HEADER_BYTES];
+    if (is_failed(w) || w->fd < 0 || w->synced != w->position || w->number == 0 ||
+        w->offset + DISK_RECORD_HEADER_BYTES > w->d->segment_bytes)
         return;
-    encode_marker(w, w->number);
-    if (disk_write_at(&w->d->sys, w->fd, w->marker, sizeof w->marker, w->offset) != 0 &&
+    struct record_header mark = {
+        .type = RECORD_SYNC_MARKER, .number = w->number, .synced = w->number};
+    record_header_put(header, &mark, w->salt);
+    if (disk_write_at(&w->d->sys, w->fd, header, sizeof header, w->offset) != 0 &&
         disk_errno_status(errno) != ST_FULL)
         fail(w, "writing the log");
 }
@@ -499,7 +487,7 @@ run_waiting(struct writer *w, bool is_idle)
     if (w->is_marker_due && (is_idle || w->is_quitting) && w->first == NULL &&
         !has_mail(w)) {
         w->is_marker_due = false;
-        mark_synced(w);
+        write_sync_marker(w);
     }
 }
 

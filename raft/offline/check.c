@@ -136,7 +136,7 @@ count_later(const struct disk *d,
     for (; offset + DISK_RECORD_HEADER_BYTES <= segment->bytes; offset += 8) {
         if (bytes[offset + 12] == 0 ||
             !disk_get_record(d, segment, bytes, offset, &h) ||
-            h.type == RECORD_END_MARKER)
+            h.type == RECORD_SYNC_MARKER)
             continue;
         count++;
         if (h.index > *ret_last_index)
@@ -165,7 +165,7 @@ disk_walk_segment(const struct disk *d,
     uint64_t last = 0;
     struct record_header h = {0};
     while (disk_get_record(d, segment, bytes, offset, &h) &&
-           h.type != RECORD_END_MARKER) {
+           h.type != RECORD_SYNC_MARKER) {
         if (f->records++ == 0)
             f->first_index = h.index;
         f->last_index = h.index;
@@ -181,9 +181,7 @@ disk_walk_segment(const struct disk *d,
                  f->first_index, f->last_index);
     else
         snprintf(f->detail, sizeof f->detail, "no records");
-    bool is_end_valid = is_marked || segment_is_unused(bytes, segment->bytes) ||
-                        is_all_zeros(bytes + rest, segment->bytes - rest);
-    f->has_offset = later > 0 || !is_end_valid;
+    f->has_offset = later > 0 || !is_all_zeros(bytes + rest, segment->bytes - rest);
     f->offset = offset;
     size_t size = strlen(f->detail);
     if (later > 0) {
@@ -247,7 +245,9 @@ check_segments(struct check *c, struct disk_error *e)
              * corruption. They are incomplete records that were never acknowledged, and
              * the start truncates them. */
             f.is_damaged = false;
-        else if (bytes != NULL && segment_is_unused(bytes, s.segments[i].bytes))
+        else if (bytes != NULL &&
+                 is_all_zeros(bytes + SEGMENT_HEADER_BYTES,
+                              s.segments[i].bytes - SEGMENT_HEADER_BYTES))
             snprintf(f.detail, sizeof f.detail, "no records; damaged header");
         if (st != ST_OK)
             f.is_damaged = true;

@@ -38,7 +38,7 @@ put_record(struct logmaker *m, struct record_header *header, const uint8_t *payl
     uint32_t segment = m->segment_count - 1;
     struct bytes *b = &m->segments[segment];
     struct made_record *made =
-        &m->records[header->type == RECORD_END_MARKER ? m->count : m->count++];
+        &m->records[header->type == RECORD_SYNC_MARKER ? m->count : m->count++];
     header->synced = m->synced;
     header->crc = crc32c(0, payload, header->size);
     *made = (struct made_record){.segment = segment,
@@ -94,7 +94,7 @@ logmaker_init(struct logmaker *m, struct slice script)
     m->has_mark = m->count > 0 && script.size % 2 == 1;
     if (m->has_mark) {
         m->synced = m->count;
-        struct record_header header = {.type = RECORD_END_MARKER, .number = m->count};
+        struct record_header header = {.type = RECORD_SYNC_MARKER, .number = m->count};
         put_record(m, &header, NULL);
     }
     end_segment(m);
@@ -155,14 +155,15 @@ logmaker_damage(struct logmaker *m, const struct damage_at *at)
     }
 }
 
-/* Returns true if the segment's file ends exactly where the record ends, as it does after
- * a start has found the record intact. */
+/* Returns true if the record's last byte was written. A killed process leaves only a
+ * prefix of a write. */
 static bool
-ends_with_its_file(const struct logmaker *m, const struct made_record *made)
+is_written_to_its_end(const struct logmaker *m, const struct made_record *made)
 {
     const struct bytes *b = &m->segments[made->segment];
-    return made->is_header_complete &&
-           made->offset + record_bytes(made->header.size) == b->size;
+    size_t end = made->offset + DISK_RECORD_HEADER_BYTES + made->header.size;
+    return made->is_header_complete && made->header.size > 0 && end <= b->size &&
+           b->data[end - 1] != 0;
 }
 
 /* Returns true if the remaining data proves that the lost record was fsynced. */
@@ -170,12 +171,14 @@ static bool
 is_known_synced(const struct logmaker *m, const struct made_record *lost, bool crashed)
 {
     uint64_t number = lost->header.number;
-    if (!crashed && ends_with_its_file(m, lost))
+    if (!crashed && is_written_to_its_end(m, lost))
         return true;
     for (uint32_t i = 0; i < m->count + m->has_mark; i++) {
         const struct made_record *made = &m->records[i];
-        bool is_mark = made->header.type == RECORD_END_MARKER;
+        bool is_mark = made->header.type == RECORD_SYNC_MARKER;
         if (made->is_header_complete && made->header.synced >= number)
+            return true;
+        if (is_mark && made->is_header_complete && made->header.number >= number)
             return true;
         bool is_behind = !is_mark && made->is_complete && made->header.number > number;
         if (is_behind && (!crashed || made->segment > lost->segment))

@@ -9,7 +9,7 @@
  *   2       Makes the next record replace the last entries, in a new term.
  *   others  Appends a record whose payload size is the argument.
  *
- * If the script's length is odd, an end marker follows the last record. */
+ * If the script's length is odd, a sync marker follows the last record. */
 #ifndef HF_TESTS_LOGMAKER_H
 #define HF_TESTS_LOGMAKER_H
 
@@ -31,10 +31,10 @@ struct made_record {
 struct logmaker {
     struct bytes segments[MAKER_SEGMENTS];
     uint32_t segment_count;
-    /* The extra slot is for an end marker. */
+    /* The extra slot is for a sync marker. */
     struct made_record records[MAKER_RECORDS + 1];
-    uint32_t count; /* The number of records, excluding the end marker. */
-    bool has_mark;  /* True if records[count] is an end marker. */
+    uint32_t count; /* The number of records, excluding the sync marker. */
+    bool has_mark;  /* True if records[count] is a sync marker. */
     /* True if the damage hit the header of segments[damaged]. */
     bool is_header_damaged;
     uint32_t damaged;

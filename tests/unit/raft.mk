@@ -18,7 +18,6 @@ tests_unit_test_raft_SOURCES = \
 	tests/unit/raft/test_disk_full.c \
 	tests/unit/raft/test_disk_install.c \
 	tests/unit/raft/test_disk_restore.c \
-	tests/unit/raft/test_disk_spare.c \
 	tests/unit/raft/test_elect.c \
 	tests/unit/raft/test_format.c \
 	tests/unit/raft/test_recovery.c \

@@ -152,7 +152,7 @@ async function compareDigests() {
 }
 
 // ---- Bit flips
-const MARK = 48; // The size of the end marker after the last record.
+const MARK = 48; // The size of the sync marker after the last record.
 
 /** Returns the file's content without trailing zeros. */
 function used(file) {
@@ -162,7 +162,7 @@ function used(file) {
   return bytes.subarray(0, size);
 }
 
-/** Returns true if the file is unchanged, except for startup cleanup of trailing space, the end marker or a
+/** Returns true if the file is unchanged, except for startup cleanup of trailing space, the sync marker or a
  * preallocated segment. */
 function isKept(file, was) {
   if (!existsSync(file)) return was.length <= 64;

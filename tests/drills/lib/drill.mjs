@@ -40,7 +40,6 @@ const { values: arg } = parseArgs({
     power: { type: "boolean", default: false },
     // Consumers are slower than publishers, and every fault must find segment files. The cluster needs a low resident-bytes.
     backlog: { type: "boolean", default: false },
-    large: { type: "boolean", default: false }, // Every body has 4,000 to 20,000 characters.
     keep: { type: "boolean", default: false },
     check: { type: "string" },
   },
@@ -184,7 +183,7 @@ async function publisher(i) {
       for (let m = 0; m < until && loading && !link.shut; m++) {
         const d = Number(rng.weighted(weights));
         const w = rng.chance(0.08) ? rng.int(1, 3) : 0;
-        const size = arg.large || rng.chance(0.02) ? rng.int(4000, 20000) : rng.int(0, 400);
+        const size = rng.chance(0.02) ? rng.int(4000, 20000) : rng.int(0, 400);
         const job = publish(link, c, `${seed}-${c}-${++n}`, d, w, size).then((reply) => {
           going.delete(job);
           return reply;

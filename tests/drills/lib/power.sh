@@ -2,9 +2,7 @@
 # Simulates power failures of nodes that each have a loop-mounted file system. Needs root.
 #
 #   power.sh possible           Fails with a reason if this machine lacks a prerequisite.
-#   power.sh make DIR NODES [SIZE]
-#                               Mounts a disk image at each DIR/nodeN/data, alternating ext4 and XFS.
-#   power.sh await-reuse DIR ID Waits until the node writes to a reused log segment.
+#   power.sh make DIR NODES     Mounts a disk image at each DIR/nodeN/data, alternating ext4 and XFS.
 #   power.sh cut DIR ID...      Discards unsynced data, kills the nodes and changes their boot ids.
 #   power.sh start DIR ID...    Mounts the file systems again and starts the nodes.
 #   power.sh remove DIR NODES   Unmounts the file systems.
@@ -63,25 +61,12 @@ possible)
 make)
     for ((id = 1; id <= $1; id++)); do
         mkdir -p "$dir/node$id/data"
-        truncate -s "${2:-512M}" "$dir/disk$id.img"
+        truncate -s 512M "$dir/disk$id.img"
         if ((id % 2)); then mkfs.ext4 -q "$dir/disk$id.img"; else mkfs.xfs -q "$dir/disk$id.img"; fi
         mount_node "$id"
         chmod 700 "$dir/node$id/data"
         new_boot "$id"
     done
-    ;;
-await-reuse)
-    # The newest segment has no records yet, so data at its end shows that the file is reused. The node writes to that
-    # segment once a newer one exists.
-    reused=''
-    for ((i = 0; i < 300; i++)); do
-        segments=("$dir/node$1/data/log/"*.seg)
-        [[ -z $reused || $reused == "${segments[-1]}" ]] || exit 0
-        [[ -z $(tail -c 1M "${segments[-1]}" | tr -d '\0' | head -c 1 | od -An) ]] || reused=${segments[-1]}
-        sleep 0.1
-    done
-    echo "node $1 did not reuse a log segment" >&2
-    exit 1
     ;;
 cut)
     for id in "$@"; do xfs_io -x -c shutdown "$dir/node$id/data" & done

@@ -28,7 +28,6 @@ main(void)
     srunner_add_suite(runner, suite_disk_corruption());
     srunner_add_suite(runner, suite_disk_failures());
     srunner_add_suite(runner, suite_disk_full());
-    srunner_add_suite(runner, suite_disk_spare());
     srunner_add_suite(runner, suite_disk_install());
     srunner_add_suite(runner, suite_disk_restore());
     srunner_run_all(runner, CK_ENV);

@@ -23,7 +23,6 @@ Suite *suite_disk_check(void);
 Suite *suite_disk_corruption(void);
 Suite *suite_disk_failures(void);
 Suite *suite_disk_full(void);
-Suite *suite_disk_spare(void);
 Suite *suite_disk_install(void);
 Suite *suite_disk_restore(void);
 

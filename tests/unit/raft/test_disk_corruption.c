@@ -55,7 +55,7 @@ kill_after_a_record(char name[64])
     uint8_t *data = diskrig_read(&g, name, &size);
     ck_assert_int_eq(segment_header_get(data, &header), ST_OK);
     while (record_header_get(data + end, header.salt, &h) &&
-           h.type != RECORD_END_MARKER)
+           h.type != RECORD_SYNC_MARKER)
         end += record_bytes(h.size);
     mem_free(data);
     return end;
@@ -100,7 +100,7 @@ START_TEST(a_hole_after_the_last_sync_is_tolerated_only_after_a_crash)
     size_t hole = end - 5 * record_bytes(100);
     memset(data + hole, 0, record_bytes(100));
     /* After a machine crash, the erased record is tolerated, unless a background sync
-     * has written a later end marker, which proves that the record was synced. That
+     * has written a later sync marker, which proves that the record was synced. That
      * depends on timing, so the test accepts both results. */
     copy_begin();
     diskrig_write(&copy, name, data, size);
@@ -129,7 +129,7 @@ START_TEST(a_flipped_bit_in_a_synced_record_fails_the_open_and_changes_nothing)
     for (int i = 0; i < 6; i++)
         diskrig_submit(&g, 40, true);
     diskrig_settle(&g);
-    usleep(20000); /* Wait for the last end marker. */
+    usleep(20000); /* Wait for the last sync marker. */
     diskrig_close(&g, false);
     for (unsigned n = 0; diskrig_name(&g, "log", n, name); n++) {
         size_t size;
@@ -138,7 +138,7 @@ START_TEST(a_flipped_bit_in_a_synced_record_fails_the_open_and_changes_nothing)
         while (end > 0 && data[end - 1] == 0)
             end--;
         if (end > SEGMENT_HEADER_BYTES)
-            end -= 48 < end - SEGMENT_HEADER_BYTES ? 48 : 0; /* Skip the end marker. */
+            end -= 48 < end - SEGMENT_HEADER_BYTES ? 48 : 0; /* Skip the sync marker. */
         for (size_t at = 0; at < end; at += 3) {
             copy_begin();
             data[at] ^= 0x10;

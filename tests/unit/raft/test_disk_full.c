@@ -387,7 +387,7 @@ END_TEST
 START_TEST(blocked_writes_resume_if_space_returns_just_after_a_failure)
 {
     for (int i = 0; i < 200;
-         /* Let pending syncs and end markers finish, because they would wake the
+         /* Let pending syncs and sync markers finish, because they would wake the
           * writer. */
          i++)
         diskrig_poll(&g, 1);
@@ -405,7 +405,7 @@ START_TEST(blocked_writes_resume_if_space_returns_just_after_a_failure)
 END_TEST
 
 /* On btrfs and ZFS, every write needs new space. */
-START_TEST(no_space_for_an_end_marker_is_not_fatal)
+START_TEST(no_space_for_a_sync_marker_is_not_fatal)
 {
     are_markers_full = true;
     diskrig_submit(&g, 100, true);
@@ -415,7 +415,7 @@ START_TEST(no_space_for_an_end_marker_is_not_fatal)
     ck_assert_int_eq(g.fatal, ST_OK);
     ck_assert_uint_eq(g.applied, last);
     diskrig_close(&g, true);
-    are_markers_full = false; /* An empty record has the size of an end marker. */
+    are_markers_full = false; /* An empty record has the size of a sync marker. */
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert_uint_eq(g.applied, last + 1);
 }
@@ -481,7 +481,7 @@ suite_disk_full(void)
     tcase_add_test(t, the_boot_file_is_overwritten_in_place_on_a_full_disk);
     tcase_add_test(t, written_entries_are_synced_while_the_next_segment_has_no_space);
     tcase_add_test(t, blocked_writes_resume_if_space_returns_just_after_a_failure);
-    tcase_add_test(t, no_space_for_an_end_marker_is_not_fatal);
+    tcase_add_test(t, no_space_for_a_sync_marker_is_not_fatal);
     tcase_add_test(t, a_slow_sync_is_reported_during_and_after_the_sync);
     tcase_add_test(t, a_reserve_file_of_the_wrong_size_is_recreated);
     suite_add_tcase(s, t);
