@@ -73,6 +73,12 @@ async function round({ checkout, bin }, { connections, kill }) {
   process.env.HOLDFAST_BIN = bin;
   const cluster = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": 1000 } }); // The server's default.
   const child = fork(fileURLToPath(import.meta.url));
+  function cleanUp() {
+    process.off("exit", cleanUp);
+    child.kill("SIGKILL");
+    cluster.down();
+  }
+  process.on("exit", cleanUp);
   try {
     // The copy of the library finds the ws package through the link.
     cpSync(join(checkout, "src/client/js"), join(cluster.dir, "library"), { recursive: true });
@@ -87,8 +93,7 @@ async function round({ checkout, bin }, { connections, kill }) {
     if (!result?.all) throw new Error("the client process failed");
     return result;
   } finally {
-    child.kill("SIGKILL");
-    cluster.down();
+    cleanUp();
   }
 }
 
@@ -97,7 +102,10 @@ async function compare() {
   const { values: arg } = parseArgs({ options: { connections: text("2000"), rounds: text("3"), kill: text("leader"), old: text() } });
   const builds = arg.old ? [{ name: "old", checkout: resolve(arg.old), bin: resolve(arg.old, "build"), results: [] }] : [];
   builds.push({ name: "new", checkout: root, bin: process.env.HOLDFAST_BIN ?? join(root, "build"), results: [] });
-  for (let i = 0; i < arg.rounds; i++) for (const build of builds) build.results.push(await round(build, arg));
+  for (let i = 0; i < arg.rounds; i++) for (const build of builds) {
+    build.results.push(await round(build, arg));
+    console.error(`round ${i + 1}, ${build.name}: ${build.results[i].all.toFixed(0)} ms`);
+  }
 
   const columns = ["first", "half", "all", "server", "client", "retries"];
   const row = (name, cells) => console.log(name.padEnd(8) + cells.map((cell) => cell.padStart(9)).join(""));
@@ -111,5 +119,6 @@ if (process.send) {
   process.on("disconnect", () => process.exit(1));
   process.once("message", async (job) => process.send(await storm(job)));
 } else {
+  for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
   await compare();
 }
