@@ -31,7 +31,7 @@ test("manage cannot change the settings that limit or delete a queue or an archi
   const connections = ["max-tasks", "max-write-queue-bytes", "message-timeout-secs"];
   const expected = {
     queue: [...connections, "max-messages", "max-messages-memory", "log-level", "delete-unused-secs"],
-    topic: [...connections, "archive-days", "archive-max-bytes"],
+    topic: [...connections, "max-messages", "max-messages-memory", "archive-days", "archive-max-bytes"],
   };
   for (const [noun, names] of Object.entries(expected)) {
     const name = `a-${noun}`;
