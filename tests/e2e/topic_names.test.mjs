@@ -25,6 +25,17 @@ async function twins(name) {
   await t.json(`queue create ${name}`);
 }
 
+test("queue delete removes a topic only if it has no subscription and no archived message", async () => {
+  await twins("unused");
+  await t.json("queue create reader");
+  await t.json("subscription bind reader --topic unused");
+  await t.json("queue delete unused --yes");
+  await t.refused(4, /use 'topic delete'/, "queue delete unused --yes");
+  await t.json("subscription unbind reader --topic unused --yes");
+  await t.json("queue delete unused --yes");
+  await t.refused(4, /unused/, "topic show unused");
+});
+
 test("a plain name reaches the topic only while no queue has the name", async () => {
   t.made["topics/one"] = await t.json("topic create one");
   await t.publish("one", [{ body: "a" }]);

@@ -216,7 +216,11 @@ handle_delete(struct command *command)
         return;
     char stored[STORED_NAME_BYTES + 1]; /* The deletion can free q. */
     const char *name = name_plain_text(memcpy(stored, q->name, sizeof stored));
-    if (q->topic != NULL && command_noun_kind(command) != KIND_TOPIC) {
+    /* A queue and a topic can have the same name, so a repeated `queue delete` can reach
+     * the topic. That mistake must not destroy subscriptions or archived messages. */
+    if (q->topic != NULL && command_noun_kind(command) != KIND_TOPIC &&
+        (command_noun_kind(command) == KIND_SUBSCRIPTION ||
+         q->topic->subscription_count > 0 || topic_archive_bytes(q->topic) > 0)) {
         command_refuse(command, FAILURE_NO_QUEUE,
                        "there is no queue '%s': use 'topic delete' to delete the topic "
                        "with that name",
