@@ -240,9 +240,11 @@ fanout_max_bytes(const struct queue *topic, unsigned count)
            (uint64_t)count * (BATCH_RECORD_FIXED_BYTES + MATCHES_BYTES);
 }
 
-/* Marks the subscriptions that would receive the message but have a full queue or a used-up pace
- * as behind, so that they catch up from the archive later. Returns the message's position in the delivery
- * order, which is after all earlier messages of the queues that receive it now. */
+/* Marks a subscription as behind if it would receive the message, but its queue is
+ * full or its tenant has exceeded the rate limit for filter evaluation. Such a
+ * subscription catches up from the archive later. Returns the message's position in
+ * the delivery order, which is after all earlier messages of the queues that receive
+ * it now. */
 static uint64_t
 leave_full_ones_behind(struct broker *b, const struct leader_queue *lq)
 {

@@ -32,8 +32,9 @@
  * sends them. A requester that never reads its replies must not use up that tenant's
  * quota. */
 #define TEMPORARY_MEMORY_BYTES (64u << 20)
-/* Queue numbers are never reused, and almost any client can create and delete queues with reserved
- * names at a high rate. Those queues must leave this many numbers to all other queues. */
+/* The count of queue numbers that only ordinary queues may use. Queue numbers are
+ * never reused, and almost any AMQP client can create and delete temporary queues
+ * and JMS subscriber queues at a high rate. */
 #define KEPT_QUEUE_NUMBERS     (1u << 28)
 
 static void

@@ -124,8 +124,9 @@ check(struct broker *b,
     return p == NULL ? FAILURE_TOPIC_FILTER : 0;
 }
 
-/* Checks that the current actor leaves some of the topic's subscriptions to other tenants. An
- * explicit max-queues quota replaces this rule. Returns 0 or an error code. */
+/* Checks that the requesting access key does not take so many of the topic's
+ * subscriptions that other tenants get none. An explicit max-queues quota replaces
+ * this rule. Returns 0 or an error code. */
 static unsigned
 admit_share(const struct broker *b, const struct topic *t)
 {
