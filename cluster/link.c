@@ -1,16 +1,17 @@
-/* Implements the state machine of a peer link, which link.h shows.
+/* Implements the state machine of a peer link. link.h has the state diagram.
  *
  * Invariants:
  * - ssl is set from HANDSHAKE until CLOSED, and fd is open until CLOSED.
  * - Frames are passed to the owner only in OPEN.
  * - link_send() only appends and step_write() does all writing, so frames are sent in
  *   queue order.
- * - A link is live in the states before ENDING.
+ * - is_live() is true in the states before ENDING.
  *
  * The socket is always polled for reading, so a close by the peer is noticed
  * immediately. It is polled for writing only while output is blocked. OpenSSL reads
- * ahead and can have buffered bytes when the socket is no longer readable. A read that
- * exhausts its budget therefore starts an idle handle to continue. */
+ * ahead and can have buffered bytes when the socket is no longer readable. If reading
+ * stops at its per-call limit, a libuv idle handle therefore continues it in the next
+ * event loop iteration. */
 #include "cluster/link.h"
 
 #include "base/limits.h"
@@ -156,8 +157,8 @@ finish_tls(struct peer_link *l, enum status status)
 {
     char reason[TLS_REASON_MAX];
     if (status == ST_CLOSED) {
-        /* Report the errno of the failed TLS operation. If that names no cause, report
-         * the socket's pending error. */
+        /* Report the errno of the failed TLS operation. If errno is 0 or EAGAIN, report
+         * the socket's pending error (SO_ERROR) instead. */
         int error = errno == 0 || errno == EAGAIN ? sock_error(l->fd) : errno;
         finish_errno(l, error);
     } else {

@@ -265,7 +265,8 @@ json_find(const struct json_object *o, const char *key)
 {
     for (size_t i = 0; i < o->count; i++) {
         struct slice name = o->members[i].key;
-        /* Most keys differ in their first byte, which saves measuring the length of `key`. */
+        /* Compare the first byte first. For most members, that avoids a strlen() of
+         * `key`. */
         if ((name.size == 0 || name.data[0] == (uint8_t)key[0]) &&
             slice_equal(name, slice_from_text(key)))
             return &o->members[i];

@@ -303,7 +303,9 @@ json_plain_size(struct slice s)
     const uint8_t *p = s.data;
     const uint8_t *end = slice_end(s);
     if (s.size >= 16) {
-        /* Keys are short, and a body that is itself JSON has a quote every few bytes. */
+        /* Check the first 16 bytes separately, because they often contain a byte that
+         * needs escaping. For example, a message body that is itself JSON has a quote
+         * every few bytes. */
         size_t plain = first_special(load_vec16(p));
         if (plain < 16)
             return plain;

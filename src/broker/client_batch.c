@@ -73,8 +73,9 @@ handle_acks(struct broker *b, struct client *c, struct request *r)
 void
 client_batch_handle(struct broker *b, struct client *c, struct request *r)
 {
-    /* Raise this iteration's limit on assignments of messages to consumers by one for
-     * each entry. broker_handle() has already done so for the first entry. */
+    /* assigns_left limits how many messages the broker assigns to consumers in one
+     * event loop iteration. Each entry raises the limit by one, like a separate
+     * request. broker_handle() has already counted the first entry. */
     b->assigns_left += r->batch->count - 1;
     if (r->batch->publishes != NULL)
         handle_publishes(b, c, r);

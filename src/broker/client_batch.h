@@ -1,9 +1,9 @@
 /* Handles a client's batch of publishes or acks (rpc/client_batch.h).
  *
  * The entries are checked and applied one after another, with the same functions as single
- * requests. The first record ties the request to the open batch of log records
- * (broker/reply_log.h), so all records of the request and its reply are in one log entry. Messages
- * are dispatched once, after the reply. */
+ * requests. All log records that the request causes go into one log entry, together
+ * with its reply (broker/reply_log.h). The broker dispatches messages to consumers once
+ * for the whole batch, after the reply. */
 #ifndef HF_BROKER_CLIENT_BATCH_H
 #define HF_BROKER_CLIENT_BATCH_H
 

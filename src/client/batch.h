@@ -7,9 +7,9 @@
 #include "client/holdfast.h"
 
 #define CLIENT_BATCH_MAX_ENTRIES 1024
-/* A publish batch ends with the entry that brings it to this size. The server confirms
- * a batch as a whole. With batches below its limit of 256 KiB, it can process one batch
- * while the application fills the next. */
+/* The library closes a publish batch once it has reached this size. The value is well
+ * below the server's limit of 256 KiB, so that the server can process one batch while
+ * the application fills the next. */
 #define CLIENT_BATCH_BYTES       (64u << 10)
 
 enum client_batch_kind {

@@ -23,9 +23,10 @@ struct connect_options {
      * address that succeeded or was tried last. If NULL, the first address is tried
      * first. */
     size_t *next_address;
-    /* Points to the TLS session to resume, or to NULL if there is none yet. If
-     * connect_any() succeeds, it replaces that session with the new one, which the caller
-     * frees with client_tls_free_session(). If this field is NULL, no session is resumed. */
+    /* The caller's variable for TLS session resumption, or NULL to disable resumption.
+     * The variable holds the session to resume, or NULL before the first connection. On
+     * success, connect_any() replaces that session with the new one, which the caller
+     * frees with client_tls_free_session(). */
     struct ssl_session_st **session;
     /* True if the caller handles retries itself. No further attempt starts after a node
      * has accepted and then closed a connection. */

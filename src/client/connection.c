@@ -60,7 +60,8 @@ is_control(const struct connection *l)
     return l->role->name == NULL;
 }
 
-/* Returns true if the connection uses the extended mode and batches. */
+/* Returns true if the connection uses Holdfast's extensions of the base protocol, which
+ * include batches. */
 static bool
 is_extended(const struct connection *l)
 {

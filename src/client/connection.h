@@ -45,7 +45,8 @@ struct connection_role {
     void (*feed_cb)(struct connection *l);
     /* Handles a frame after the login. Returns false if the socket must be closed. */
     bool (*handle_frame_cb)(struct connection *l, const struct fields *frame);
-    /* Handles a batch like handle_frame_cb. NULL for a control connection. */
+    /* Handles a binary batch from the server. Returns false if the socket must be
+     * closed. NULL for a control connection, which only sends admin commands. */
     bool (*handle_batch_cb)(struct connection *l, struct client_batch *batch);
     /* Called when the socket has closed. Pending requests will receive no replies. */
     void (*lost_cb)(struct connection *l, uint16_t close_code);

@@ -459,8 +459,9 @@ is_plain_ack(const struct unacked *x)
     return x != NULL && x->verdict == VERDICT_ACK && x->atomic_ack == NULL;
 }
 
-/* Sends a batch with the consecutive acks that start at x, which is the oldest SETTLED
- * message. */
+/* Sends one ack batch for x, the oldest message in UNACKED_SETTLED, and for the
+ * messages after it. The batch ends when it is full, or before a message that needs a
+ * nack or an atomic ack. */
 static void
 send_acks(struct holdfast_consumer *c, struct unacked *x)
 {
@@ -595,8 +596,8 @@ check_result(struct holdfast_consumer *c, const struct holdfast_error *error)
                    "the subscriber stops, because a request failed: %s", error->reason);
 }
 
-/* Applies a result to the oldest verdict in state SENT, which must exist. Returns true if
- * that verdict was the last one of its request. */
+/* Applies the server's result `code` to the oldest message in UNACKED_SENT, which must
+ * exist. Returns true if that message was the last one that its request settles. */
 static bool
 finish_oldest(struct holdfast_consumer *c, int code)
 {
@@ -673,7 +674,8 @@ handle_deliveries(struct holdfast_consumer *c, struct client_batch *batch)
     return c->unacked_set.count[UNACKED_WAITING] <= 2 * LIMIT_CAPACITY;
 }
 
-/* Handles a JSON delivery, which only copy mode (broadcast without storage) has. */
+/* Handles a delivery that arrives as a JSON frame. The server sends such frames only in
+ * copy mode (broadcast without storage), and otherwise sends batches. */
 static bool
 handle_copy(struct holdfast_consumer *c, const struct fields *frame)
 {

@@ -140,13 +140,15 @@ write_frame(struct client_delivery *d,
         json_object_end(&w);
         return;
     }
-    /* Append the other members and their closing brace. */
+    /* Append the JSON text of `other` without its opening brace. Its closing brace ends
+     * the frame. */
     bytes_put_u8(&d->frame, ',');
     bytes_put(&d->frame, other->text.data + 1, other->text.size - 1);
 }
 
-/* Decodes the fixed fields of an entry of a delivery batch. Returns the entry's other
- * fields in ret_fields. */
+/* Decodes d->encoded, an entry of a delivery batch, into d->message. Returns the
+ * members of the entry's optional JSON object, such as the attributes, in ret_fields.
+ * Returns false if the entry is invalid. */
 static bool
 decode_entry(struct client_delivery *d, struct fields *ret_fields)
 {

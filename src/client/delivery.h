@@ -61,11 +61,11 @@ delivery_of_message(const struct holdfast_message *message)
 }
 
 /* Creates the delivery for the received message x, and takes ownership of x->encoded.
- * queue may be NULL. Requires the lock. */
+ * queue may be NULL. The caller must hold the client's lock. */
 struct client_delivery *
 client_delivery_new(struct holdfast *client, const char *queue, struct unacked *x);
 /* Decodes d->encoded into d->message and begins the tracing span. Returns false if the
- * body is invalid. Call it without the lock. */
+ * body is invalid. The caller must not hold the client's lock. */
 bool client_delivery_begin(struct client_delivery *d) MUST_USE;
 /* Logs the handler's failure, if any, ends the tracing span and frees the delivery. No
  * other thread may still be able to reach d. Call it without the lock. */

@@ -12,7 +12,9 @@
 #define LABEL_MAX_BYTES    1024 /* This exceeds the server's limit for every label. */
 #define ENTRY_HEADER_BYTES 6    /* The flags and the size of the body. */
 
-/* The flags of an entry in a publish batch. The fields follow in this order. */
+/* The flags of an entry in a publish batch. Each flag except ENTRY_BINARY means that
+ * the entry contains an optional field. These fields are encoded in the order of their
+ * flags. */
 enum entry_flag {
     ENTRY_BINARY = 0x001,
     ENTRY_SEQUENCE = 0x002,
@@ -199,9 +201,10 @@ set_flag(struct bytes *entry, enum entry_flag flag)
     put_u16(entry->data, (uint16_t)(get_u16(entry->data) | flag));
 }
 
-/* Appends a number of `size` bytes, unless `value` is 0, which selects the default. A
- * value that does not fit becomes the maximum, which the server rejects with the failure
- * code of the field. */
+/* Appends an optional numeric field of `size` bytes and sets its flag. If `value` is 0,
+ * omits the field, so that the server uses its default. A value that does not fit is
+ * sent as the largest encodable number, which the server rejects with that field's
+ * failure code. */
 static void
 put_entry_number(struct bytes *entry, enum entry_flag flag, size_t size, int64_t value)
 {

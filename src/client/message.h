@@ -5,7 +5,8 @@
 #include "base/json.h"
 #include "client/holdfast.h"
 
-/* The values of a message's "type". A JSON frame has a binary body in base64. */
+/* The values of the JSON member "type", which tells whether a message body is text or
+ * binary. In a JSON frame, a binary body is encoded in base64. */
 #define MESSAGE_TYPE_TEXT   1
 #define MESSAGE_TYPE_BINARY 2
 
@@ -31,9 +32,9 @@ int message_make_request(const struct holdfast_publication *m,
 /* Adds the JSON member "to", which names the destination of a message in an "ack and publish"
  * request, to an encoded publish request. `to` must be valid UTF-8. */
 void message_add_destination(struct bytes *request, const char *to);
-/* Encodes an entry of a publish batch into out, which must be empty. Fails like
- * message_make_request(). Unless m has durability 0, the caller must then call
- * message_set_sequence(). */
+/* Encodes m as an entry of a publish batch into out, which must be empty. Returns 0,
+ * HOLDFAST_INVALID or HOLDFAST_TOO_LARGE. Unless m->durability is HOLDFAST_ZERO, the
+ * caller must then call message_set_sequence(). */
 int message_make_entry(const struct holdfast_publication *m,
                        struct bytes *out,
                        struct holdfast_error *error);

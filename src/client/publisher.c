@@ -29,10 +29,13 @@
 
 struct publish {
     struct list_node node;
-    struct bytes request; /* An entry of a batch, or a JSON request in copy mode. */
-    uint64_t seq;         /* The sequence number, or 0 if the message is not durable. */
+    /* The encoded publish: a batch entry, or a JSON request in copy mode. */
+    struct bytes request;
+    uint64_t seq; /* The sequence number, or 0 if the message is not durable. */
     bool was_sent;
-    bool ends_request; /* In `sent`: no later publish belongs to the same request. */
+    /* In the list `sent`: true if this publish is the last one of its batch or JSON
+     * request. */
+    bool ends_request;
     uint64_t deadline_ms;
     /* NULL if the publish timed out in `sent` and only waits for its reply. */
     holdfast_confirm_cb *confirm_cb;
@@ -280,7 +283,8 @@ send_batch(struct publisher *p, struct publish *x)
     bytes_fini(&batch);
 }
 
-/* Sends about CLIENT_BATCH_BYTES of publishes, so that the thread also reads often. */
+/* Sends about CLIENT_BATCH_BYTES of unsent publishes. The limit lets the connection's
+ * thread read the server's replies between calls. */
 static void
 feed_cb(struct connection *l)
 {

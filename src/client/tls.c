@@ -94,8 +94,8 @@ client_tls_expect_name(struct ssl_st *ssl,
                : ST_NOMEM;
 }
 
-/* OpenSSL disables the session of a connection that fails, and that is exactly when the
- * client needs the session. A connection therefore only ever has a copy. */
+/* Gives OpenSSL a copy of the session. When a connection fails, OpenSSL marks its
+ * session as not resumable, but the client needs the session to reconnect. */
 void
 client_tls_offer_session(struct ssl_st *ssl,
                          const struct ssl_session_st *session,

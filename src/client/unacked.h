@@ -65,7 +65,8 @@ struct unacked {
     struct client_delivery *delivery; /* Set only in state HANDLING. */
     enum unacked_verdict verdict;
     struct nack_details details;
-    /* In state SENT: true if no later verdict belongs to the same request. */
+    /* In UNACKED_SENT: true if this message is the last one that its request settles.
+     * One request can settle several messages. */
     bool ends_request;
     /* The request that acknowledges this message and publishes its outputs, or
      * NULL. */
@@ -85,8 +86,9 @@ void unacked_set_init(struct unacked_set *h);
 
 /* Frees all messages in the set. */
 void unacked_set_fini(struct unacked_set *h);
-/* Copies a delivered message into the set as WAITING, unless it duplicates a known
- * delivery. `id` is empty in copy mode. */
+/* Copies a delivered message into the set in the state UNACKED_WAITING, unless it
+ * duplicates a known delivery. `id` is empty in copy mode (broadcast without
+ * storage). */
 void unacked_set_add(struct unacked_set *h,
                      const char *id,
                      uint64_t deliveries,

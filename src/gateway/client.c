@@ -278,8 +278,9 @@ gateway_client_find_request(struct gateway_client *client, uint32_t number)
     return NULL;
 }
 
-/* A client's publishes are consecutive in a log entry. The search therefore starts at the request
- * that the previous call found, and at the request after that one. */
+/* A log entry usually contains a client's publishes in sequence. Before searching all
+ * pending requests, this function therefore tries the request that its previous call
+ * found, and the next request. */
 struct slice
 gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint16_t part)
 {
@@ -338,7 +339,8 @@ remove_sent(struct gateway_client *client, const struct uuid *id)
     }
 }
 
-/* Removes the deliveries that the client has acknowledged in a batch. */
+/* Removes the successfully acknowledged messages of an ack batch from client->sent, the
+ * list of the client's unacked deliveries. */
 static void
 remove_acked(struct gateway_client *client, const struct client_batch *batch)
 {

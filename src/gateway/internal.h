@@ -11,8 +11,9 @@
  *   API ──login──► LOGGING_IN ──accepted──► OPEN ──closing reply or RPC_CLOSE──► ENDED
  *                      └──────────────────── rejected ─────────────────────────────┘ */
 enum gateway_client_phase {
-    /* The client has no login, and sends only API requests or transactions. The gateway frees it
-     * whenever it has no pending request. */
+    /* The client has no login, and sends only API requests (such as those of SQS) or
+     * transactions. The gateway frees the client as soon as none of its requests is
+     * pending. */
     GATEWAY_CLIENT_API,
     GATEWAY_CLIENT_LOGGING_IN,
     /* Logged in. Only such clients are restored on the new leader after a failover. */

@@ -39,7 +39,8 @@ is_rate_error(unsigned code)
            code == FAILURE_QUOTA_PUBLISH_BYTES_RATE || code == FAILURE_FILTER_RATE;
 }
 
-/* Returns how many publishes of a completed request have exceeded a rate quota. */
+/* Returns how many publishes of a completed request were rejected because of a rate
+ * quota. */
 static uint32_t
 count_rate_errors(const struct request *r)
 {

@@ -40,7 +40,9 @@ struct net_memory {
 
 /* A protocol and the addresses on which it is served. */
 struct net_listener {
-    const char *name; /* The name in log events and in the keys of session tickets. */
+    /* Identifies the listener in log events. The name is also an input to the keys that
+     * encrypt TLS session tickets (net/tickets.h). */
+    const char *name;
     const struct protocol *protocol;
     const void *options; /* Passed to the protocol's thread_new(). */
     bool is_plain;       /* If true, the listener accepts plaintext connections. */

@@ -87,8 +87,9 @@ ticket_key_cb(SSL *ssl,
     if (!tickets_derive_key(t, &scope, now_secs, &key)) {
         if (!is_new)
             return 0;
-        /* Some versions of OpenSSL fail the handshake if they cannot issue a ticket. A
-         * random key gives the client a ticket that no node accepts. */
+        /* No ticket key is available, but some versions of OpenSSL fail the handshake
+         * if they cannot issue a ticket. Issue one with a random key, which no node
+         * will accept. */
         if (RAND_bytes((unsigned char *)&key, sizeof(key)) != 1)
             return -1;
     }
@@ -134,7 +135,8 @@ hash_file(EVP_MD_CTX *hash, const char *path)
     uint8_t block[4096];
     bool is_hashed = file != NULL;
     int size = 0;
-    /* Bounded by the size of the file, which OpenSSL has just loaded. */
+    /* The file's size bounds this loop. OpenSSL has just loaded the same CA file to its
+     * end. */
     while (is_hashed && (size = BIO_read(file, block, sizeof(block))) > 0)
         is_hashed = EVP_DigestUpdate(hash, block, (size_t)size) == 1;
     BIO_free(file);

@@ -33,9 +33,9 @@ struct tickets {
     pthread_mutex_t lock; /* Protects the other fields. */
     uint8_t cluster_secret[TICKET_SECRET_BYTES];
     uint8_t process_secret[TICKET_SECRET_BYTES];
-    /* The server certificate's expiry in seconds since 1970. No later ticket key is
-     * available, because a client that resumes cannot see that the certificate has
-     * expired. */
+    /* The server certificate's expiry in seconds since 1970. After this time,
+     * tickets_derive_key() fails and no session is resumed, because a client that
+     * resumes a session would not notice the expiry. */
     uint64_t expires_secs;
 };
 

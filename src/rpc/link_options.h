@@ -28,7 +28,7 @@ enum link_option {
     /* A topic is created on first use, and a consumer may subscribe to it. */
     LINK_JMS_TOPICS = 1 << 8,
 
-    /* The link's address does not select the options below. */
+    /* The options below do not depend on the form of the link's address. */
     /* The link is a browser, which receives copies of messages (broker/browser.h). */
     LINK_IS_BROWSER = 1 << 13,
     /* The link has created its temporary queue or topic (broker/temporary.h). */

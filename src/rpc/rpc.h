@@ -488,9 +488,9 @@ struct reply {
     /* The meaning depends on the reply:
      *
      * - REPLY_SUBSCRIBERS: the number of consumers.
-     * - The login of a link: max-message-bytes.
+     * - The login of an AMQP link: the queue's max-message-bytes.
      * - The start of a subscription to notifications: the last event number plus 1.
-     * - FAILURE_JSON: set by the parser, and not 0 if the request was a malformed batch.
+     * - FAILURE_JSON: 1 if the request was a malformed binary batch, and otherwise 0.
      * - FAILURE_NO_DATA: the time of the earliest data in ms.
      * - FAILURE_FLAG and FAILURE_COUNT: set by the parser, and not 0 if the field was
      *   present but invalid. */

@@ -49,9 +49,9 @@ struct sqs_saved {
 /* The saved state of one batch entry, or of the only entry of a single-message
  * action. */
 struct saved_entry {
-    /* If this is an error, the entry has failed validation and is not in the API
-     * request. A copy of the error's text then follows this struct in the saved state.
-     * The copy has text_size bytes, including the NUL. */
+    /* The validation error of this entry, or FAULT_NONE. An invalid entry is omitted
+     * from the API request, and a copy of its error text follows this struct in the
+     * saved state. The copy has text_size bytes, including the NUL. */
     struct sqs_error error;
     uint16_t text_size;
     uint8_t id_size;

@@ -334,8 +334,9 @@ queue_attributes_conflict(const struct api_request *reply)
     struct reader r = reader_of(metadata_slice(reply->metadata));
     struct metadata_entry entry = {
         METADATA_ATTRIBUTE, slice_from_text(REDRIVE_POLICY), {NULL, 0}};
-    /* Name RedrivePolicy by default. The differing setting can be missing from the
-     * attribute table only if it is dead-letter-queue, which RedrivePolicy sets. */
+    /* The error names the attribute that differs from the existing queue. `entry`
+     * starts as RedrivePolicy, because that attribute sets dead-letter-queue, the only
+     * setting that can differ and has no row in `table`. */
     if (!metadata_next(&r, &entry))
         for (size_t i = 0; i < COUNT; i++)
             if (table[i].shape != SHAPE_REPORTED &&

@@ -39,9 +39,11 @@ enum ws_batch_flag {
     WS_BATCH_ATTRIBUTES = 1 << 10,
 };
 
-/* Parses a batch from a publisher or subscriber in distribute mode, and stores its requests in
- * ret_requests, which the caller owns. A malformed batch gives only one RPC_REFUSED request, which
- * closes the connection. Returns false and no request if memory is exhausted. */
+/* Parses a batch from a publisher or subscriber in distribute mode (each message goes
+ * to one subscriber). Stores the resulting requests in ret_requests, which the caller
+ * owns. For a malformed batch, the result is a single RPC_REFUSED request, whose reply
+ * closes the connection. If memory is exhausted, returns false and stores no
+ * requests. */
 bool ws_batch_parse(const struct request_source *source,
                     struct slice payload,
                     struct mail_list *ret_requests) MUST_USE;

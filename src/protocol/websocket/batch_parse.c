@@ -68,7 +68,8 @@ static void
 read_attributes(struct entry_parser *e)
 {
     struct slice text = read_slice(e->in, read_u32(e->in));
-    /* The text is stored, and later becomes a part of other JSON, so it must be exactly one object. */
+    /* The server stores this text and later embeds it in the JSON of deliveries, so the
+     * text must be exactly one JSON object. */
     if (is_text_within(text, SIZE_MAX) && text.data[0] == '{' &&
         text.data[text.size - 1] == '}')
         e->parts.attributes =
@@ -105,9 +106,9 @@ read_texts(struct entry_parser *e)
         read_attributes(e);
 }
 
-/* Reads publish i of the batch. `forgotten` is the batch's field producerack, the
- * sequence number up to which the client will not retry publishes. Returns false if
- * memory is exhausted. */
+/* Reads publish i of the batch. `forgotten` is the "producerack" field of the batch
+ * header. The client will not retry publishes up to that sequence number. Returns false
+ * if memory is exhausted. */
 static bool
 read_publish(struct reader *in,
              uint64_t forgotten,

@@ -66,9 +66,10 @@ bool publish_read(struct request_parser *p,
  * in a message key. */
 bool publish_is_valid_key(struct slice key, bool is_extended);
 
-/* Validates the attributes of a publish. `text` must be UTF-8, and is valid if it is a JSON object of
- * strings. Returns `text`, and adds the decoded size of the names and values to *counted_bytes.
- * Returns an empty slice if the object is empty, or after adding FAILURE_ATTRIBUTES to *code. */
+/* Validates the attributes of a publish. The caller must have checked that `text` is
+ * UTF-8. If `text` is a JSON object of strings, returns `text`, or an empty slice for
+ * an empty object. Otherwise adds FAILURE_ATTRIBUTES to *code and returns an empty
+ * slice. Adds the bytes that count towards the message's size to *counted_bytes. */
 struct slice
 publish_read_attributes(struct slice text, size_t *counted_bytes, uint16_t *code);
 

@@ -389,8 +389,9 @@ publish_read(struct request_parser *p,
              uint16_t *code)
 {
     struct members m = find_members(&p->object);
-    /* Only a publisher can use sequence numbers. This function reads the publish inside
-     * a login, an addmsg command or a subscriber's request. */
+    /* This function reads a publish that is part of a login, an addmsg command or a
+     * subscriber's request. Such a publish must not have a sequence number, because
+     * only a logged-in publisher may use one. */
     if (m.seq != NULL)
         code_add(code, FAILURE_SEQUENCE);
     return read_fields(p, &m, source, out, code);

@@ -1,10 +1,10 @@
 /* Converts the broker's RPC messages to WebSocket frames.
  *
  * A long body is in memory only once, regardless of the number of subscribers. If each
- * output held a copy, a message of 1 MiB would occupy 1 GiB for a thousand subscribers
- * that do not read. The output therefore contains only the start and end of the frame,
- * and borrows the rest from the body. The copied start fills its TLS record, so
- * borrowing needs no more records than copying.
+ * connection's output buffer held a copy, a message of 1 MiB would occupy 1 GiB for a
+ * thousand subscribers that do not read. The buffer therefore contains only the start
+ * and end of the frame, and refers to the stored body for the rest. Enough of the body
+ * is copied to fill a TLS record, so this needs no more TLS records than a full copy.
  *
  * Compressed payloads are shared in the same way. The subscribers of a copy queue
  * receive identical text, which is compressed only once.
@@ -23,9 +23,9 @@
 #define LONG_BYTES        (3 * OUTPUT_RECORD_BYTES)
 /* The maximum size of a frame up to its body, including the header. */
 #define BEFORE_BODY_MAX   512
-/* A delivery is added to the previous delivery's frame only if both that frame and the
- * new message are smaller than this. The batch then stays within the protocol's size
- * limit, even if converting the body enlarges it. */
+/* A delivery joins the previous delivery's batch only if that batch's frame and the new
+ * message are each smaller than this size. The batch then stays within the protocol's
+ * size limit, even if the body grows when it is converted to raw bytes. */
 #define EXTEND_MAX_BYTES  OUTPUT_RECORD_BYTES
 
 /* Completes the frame at offset begin, compressing it if it is large enough and
