@@ -59,6 +59,19 @@ tickets_derive_key(struct tickets *t,
     return is_valid;
 }
 
+/* Returns true if no reload has replaced the TLS context. A handshake that began before a
+ * reload must not get a ticket under the new secrets, because its session would then
+ * outlive the old certificate. Call this function after deriving the key, because a reload
+ * can happen between the two calls. */
+static bool
+is_current(struct tickets *t, const SSL_CTX *context)
+{
+    (void)pthread_mutex_lock(&t->lock);
+    bool is_same = t->context == context;
+    (void)pthread_mutex_unlock(&t->lock);
+    return is_same;
+}
+
 /* Sets up the encryption of a new ticket if is_new is 1, or else the decryption of a
  * client's ticket. Returns 1 on success, 0 if the client's ticket has no valid key, and
  * -1 on an error. */
@@ -82,9 +95,11 @@ ticket_key_cb(SSL *ssl,
         .day = get_u64(name),
         .is_tls_1_3 = SSL_version(ssl) >= TLS1_3_VERSION,
     };
-    struct tickets *t = SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl));
+    const SSL_CTX *context = SSL_get_SSL_CTX(ssl);
+    struct tickets *t = SSL_CTX_get_app_data(context);
     struct ticket_key key;
-    if (!tickets_derive_key(t, &scope, now_secs, &key)) {
+    if (!tickets_derive_key(t, &scope, now_secs, &key) || !is_current(t, context)) {
+        explicit_bzero(&key, sizeof(key));
         if (!is_new)
             return 0;
         /* No ticket key is available, but some versions of OpenSSL fail the handshake
@@ -192,6 +207,7 @@ tickets_attach(struct tickets *t,
         (void)pthread_mutex_lock(&t->lock);
         memcpy(t->cluster_secret, cluster_secret, sizeof(cluster_secret));
         memcpy(t->process_secret, process_secret, sizeof(process_secret));
+        t->context = context;
         t->expires_secs = expires_secs;
         (void)pthread_mutex_unlock(&t->lock);
     }

@@ -31,6 +31,8 @@
 
 struct tickets {
     pthread_mutex_t lock; /* Protects the other fields. */
+    /* The TLS context to which the secrets belong. The pointer is only compared. */
+    const SSL_CTX *context;
     uint8_t cluster_secret[TICKET_SECRET_BYTES];
     uint8_t process_secret[TICKET_SECRET_BYTES];
     /* The server certificate's expiry in seconds since 1970. After this time,
@@ -58,6 +60,7 @@ void tickets_fini(struct tickets *t);
 
 /* Replaces the secrets, and makes the context's connections use t for their tickets.
  *
+ * Connections of an earlier context can no longer resume a session or get a valid ticket.
  * The context must already have its certificate and private key. ca_file may be NULL.
  * expires_secs is the certificate's expiry. Returns ST_IO and leaves t unchanged if
  * ca_file cannot be read or OpenSSL fails. Core thread only. */

@@ -2,8 +2,10 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { appendFileSync, copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import net from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { Duplex } from "node:stream";
 import { after, before, test } from "node:test";
 import tls from "node:tls";
 import { Client, Cluster, printed, until } from "./lib.mjs";
@@ -38,6 +40,12 @@ async function handshake(url, options) {
 
 const newSession = async (url, options) => (await handshake(url, options)).session;
 const resumes = async (url, session, options) => (await handshake(url, { session, ...options })).isResumed;
+
+function replaceCertificate() {
+  const out = mkdtempSync(join(dir, "server-"));
+  printed("cert", "server", "--dns", "localhost", "--ca-cert", cluster.info.ca, "--ca-key", join(cluster.dir, "ca.key"), "--out", out);
+  for (const name of ["server.pem", "server.key"]) copyFileSync(join(out, name), join(cluster.dir, name));
+}
 
 async function reload(node) {
   const count = () => readLog(node).filter(({ event, client_certificate }) => event === "node.reloaded" && client_certificate === "new").length;
@@ -87,10 +95,7 @@ test("a resumed session still needs a valid login", async () => {
 test("a reload keeps tickets valid unless the client CA or the certificate has changed", async () => {
   const changes = [
     () => appendFileSync(clientCa, readFileSync(join(dir, "second/ca.pem"))),
-    () => {
-      printed("cert", "server", "--dns", "localhost", "--ca-cert", cluster.info.ca, "--ca-key", join(cluster.dir, "ca.key"), "--out", dir);
-      for (const name of ["server.pem", "server.key"]) copyFileSync(join(dir, name), join(cluster.dir, name));
-    },
+    replaceCertificate,
   ];
   for (const change of changes) {
     const session = await newSession(first.url);
@@ -104,4 +109,18 @@ test("a reload keeps tickets valid unless the client CA or the certificate has c
     assert.ok(!(await resumes(second.url, session)));
     assert.ok(await resumes(second.url, await newSession(first.url)));
   }
+});
+
+test("a handshake that spans a certificate change gets no valid ticket", async () => {
+  const session = await newSession(first.url);
+  const tcp = net.connect(Number(new URL(first.url).port), "127.0.0.1");
+  const socket = new Duplex({ read() {}, write: (data, _, done) => tcp.write(data, done) });
+  const renewed = handshake(first.url, { socket, session });
+  await once(tcp, "readable"); // The server has accepted the old ticket, and waits for the client's Finished message.
+  replaceCertificate();
+  await reload(first);
+  tcp.on("data", (data) => socket.push(data)).on("close", () => socket.destroy());
+  const result = await renewed.finally(() => tcp.destroy());
+  assert.ok(result.isResumed);
+  assert.ok(!(await resumes(first.url, result.session)));
 });
