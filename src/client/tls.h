@@ -37,8 +37,8 @@ enum status client_tls_expect_name(struct ssl_st *ssl,
                                    const char *name,
                                    struct client_tls_error *fault) MUST_USE;
 /* Offers the session for resumption, if the certificate that was verified for the session
- * is valid for the host name or IP address `name`. The caller keeps the session, which may
- * be NULL. Call this function before the handshake. */
+ * has not expired and is valid for the host name or IP address `name`. The caller keeps the
+ * session, which may be NULL. Call this function before the handshake. */
 void client_tls_offer_session(struct ssl_st *ssl,
                               const struct ssl_session_st *session,
                               const char *name);

@@ -18,6 +18,7 @@ export class Tls {
    */
   prepare(url) {
     const host = new URL(url).hostname.replace(/^\[|\]$/g, "");
+    this.#deleteExpiredSessions();
     const offered = this.#sessions.get(host) ?? this.#findSessionFor(host);
     let certificate = offered?.certificate;
     const options = {
@@ -27,6 +28,14 @@ export class Tls {
       checkServerIdentity: (name, presented) => checkServerIdentity(name, (certificate = presented)),
     };
     return { options, save: (socket) => this.#sessions.set(host, { certificate, ticket: socket.getSession() }) };
+  }
+
+  /** Deletes the sessions whose certificate has expired. A server could otherwise renew their tickets indefinitely. */
+  #deleteExpiredSessions() {
+    for (const [host, { certificate }] of this.#sessions) {
+      const isValid = Date.now() < Date.parse(certificate?.valid_to);
+      if (!isValid) this.#sessions.delete(host);
+    }
   }
 
   /**

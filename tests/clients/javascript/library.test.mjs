@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Code, Retry, connect } from "holdfast";
+import { Tls } from "./node_modules/holdfast/tls.js";
 import { ctl, long, testExamples, until } from "./examples.mjs";
 
 async function open(t, options) {
@@ -20,6 +21,17 @@ testExamples("js", {
   worker: (queue) => node([`QUEUE=${queue}`], "examples/worker.js"),
   outbox: (queue, database) => node([`QUEUE=${queue}`, `DATABASE=${database}`], "examples/outbox.js"),
   loggedFailure: /Error: the mail service closed the connection\n\s+at sendEmail/,
+});
+
+test("a TLS session is offered only until its certificate expires", () => {
+  for (const [year, expected] of [[2999, "ticket"], [2001, undefined]]) {
+    const tls = new Tls();
+    const { options, save } = tls.prepare("wss://a.example.net");
+    const certificate = { subjectaltname: "DNS:*.example.net", valid_to: `Jan  1 00:00:00 ${year} GMT` };
+    options.checkServerIdentity("a.example.net", certificate);
+    save({ getSession: () => "ticket" });
+    for (const host of ["a", "b"]) assert.equal(tls.prepare(`wss://${host}.example.net`).options.session, expected);
+  }
 });
 
 test("mistakes in arguments are reported as INVALID", async (t) => {

@@ -5,6 +5,7 @@
 #include <check.h>
 
 Suite *dial_suite(void);
+Suite *tls_suite(void);
 Suite *unacked_suite(void);
 
 #endif

@@ -1,6 +1,7 @@
 """The TLS state that all connections of a client share: the trusted certificate authorities and resumable sessions."""
 
 import ssl
+import time
 from typing import Any
 
 from ._errors import Code, HoldfastError
@@ -13,6 +14,10 @@ def _is_valid_for(certificate: dict[str, Any], host: str) -> bool:
         return ("IP Address", host) in names
     domain = host.partition(".")[2]
     return ("DNS", host) in names or ("." in domain and ("DNS", f"*.{domain}") in names)
+
+
+def _has_expired(certificate: dict[str, Any]) -> bool:
+    return "notAfter" not in certificate or ssl.cert_time_to_seconds(certificate["notAfter"]) <= time.time()
 
 
 class Tls:
@@ -51,9 +56,10 @@ class Tls:
     def _find_session(self, host: str) -> ssl.SSLSession | None:
         """Returns a session with the host, or with another node whose certificate is also valid for the host.
 
-        The check is essential, because the server presents no certificate when it resumes a session.
+        Ignores a session whose certificate has expired. Both checks are essential, because a server that resumes a
+        session presents no certificate, and can renew the session's ticket indefinitely.
         """
-        if host in self._sessions:
-            return self._sessions[host][0]
-        saved = self._sessions.values()
-        return next((session for session, certificate in saved if _is_valid_for(certificate, host)), None)
+        saved = {name: entry for name, entry in self._sessions.items() if not _has_expired(entry[1])}
+        if host in saved:
+            return saved[host][0]
+        return next((session for session, certificate in saved.values() if _is_valid_for(certificate, host)), None)
