@@ -249,6 +249,23 @@ report_role(struct rlog *r)
     return true;
 }
 
+/* Frees cached payloads. Unapplied and unsynced entries always stay in memory. A leader
+ * also keeps the entries that a member has not acknowledged, up to the cache limit.
+ * Other entries are freed early, so that new entries reuse memory that is still in the
+ * processor's caches. */
+static void
+evict_payloads(struct rlog *r)
+{
+    uint64_t keep_from = (r->applied < r->synced ? r->applied : r->synced) + 1;
+    rlog_entries_evict(&r->log, keep_from, LIMIT_LOG_CACHE_BYTES);
+    for (int i = 0; i < RLOG_PEERS_MAX && rlog_is_leader(r); i++) {
+        const struct rlog_peer *p = &r->peers[i];
+        if (p->id != 0 && p->acked + 1 < keep_from && rlog_server(r, p->id) != NULL)
+            keep_from = p->acked + 1;
+    }
+    rlog_entries_evict(&r->log, keep_from, LIMIT_LOG_CACHE_IDLE_BYTES);
+}
+
 /* Applies a limited number of committed entries in order, but none while a snapshot
  * from the leader is being installed (rule R7 in docs/internals/raft.md). */
 static void
@@ -278,12 +295,7 @@ apply_some(struct rlog *r)
         bytes += e.size;
         blob_put(e.blob);
     }
-    /* Unapplied and unsynced entries stay in memory, as do the newest entries within
-     * the cache limit. */
-    uint64_t keep_from = r->applied + 1;
-    if (r->synced + 1 < keep_from)
-        keep_from = r->synced + 1;
-    rlog_entries_evict(&r->log, keep_from, LIMIT_LOG_CACHE_BYTES);
+    evict_payloads(r);
 }
 
 void

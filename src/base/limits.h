@@ -215,14 +215,16 @@
 #define LIMIT_LOG_CACHE_BYTES (32u << 20)
 #define LIMIT_TRAILING_BYTES  (16u << 20)
 #endif
+/* The size of the log cache when no member is waiting for the cached entries. */
+#define LIMIT_LOG_CACHE_IDLE_BYTES (LIMIT_LOG_CACHE_BYTES / 32)
 /* The rate of snapshot transfers to peers in bytes per second. 1 GiB takes 16 s and
  * uses about a tenth of the leader's core thread. */
-#define LIMIT_SNAPSHOT_RATE      (64u << 20)
-#define LIMIT_CONTROL_LINE_BYTES (1u << 20)
-#define LIMIT_CONTROL_CLIENTS    64
+#define LIMIT_SNAPSHOT_RATE        (64u << 20)
+#define LIMIT_CONTROL_LINE_BYTES   (1u << 20)
+#define LIMIT_CONTROL_CLIENTS      64
 /* The server closes a streamed reply, such as a backup or a watch, if its client reads
  * nothing for this long. */
-#define LIMIT_STREAM_STUCK_MS    30000
+#define LIMIT_STREAM_STUCK_MS      30000
 
 /* The following limits of a node's admin port apply to each access key. The limits for
  * all access keys together are LIMIT_ADMIN_SHARES times as high. Keys with the admin

@@ -34,6 +34,30 @@ START_TEST(three_nodes_elect_a_leader_and_replicate)
 }
 END_TEST
 
+START_TEST(the_log_cache_grows_only_while_a_member_lags)
+{
+    struct rig *rig = start_cluster(3);
+    struct rig_node *leader = rig_leader(rig, 5000);
+    struct rig_node *lagging = &rig->nodes[leader->id % 3 + 1];
+    struct rig_node *current = &rig->nodes[lagging->id % 3 + 1];
+    uint64_t index = 0;
+    rig_converge(rig, 2, 1000);
+    rig_stop(rig, lagging->id, false, true);
+    for (int i = 0; i < 4; i++)
+        ck_assert_int_eq(
+            rig_submit(leader, LIMIT_LOG_CACHE_IDLE_BYTES / 2, true, &index), ST_OK);
+    rig_converge(rig, index, 1000);
+    ck_assert_uint_gt(leader->r->log.cached_bytes, 2 * LIMIT_LOG_CACHE_IDLE_BYTES);
+    ck_assert_uint_le(current->r->log.cached_bytes, LIMIT_LOG_CACHE_IDLE_BYTES);
+
+    ck_assert_int_eq(rig_start(rig, lagging->id, false), ST_OK);
+    rig_converge(rig, index, 2000);
+    rig_run(rig, 100);
+    ck_assert_uint_le(leader->r->log.cached_bytes, LIMIT_LOG_CACHE_IDLE_BYTES);
+    rig_free(rig);
+}
+END_TEST
+
 START_TEST(a_written_only_entry_commits_without_a_sync)
 {
     struct rig *rig = start_cluster(3);
@@ -404,6 +428,7 @@ suite_rlog(void)
     TCase *t = tcase_create("cluster");
     tcase_set_timeout(t, 60);
     tcase_add_test(t, three_nodes_elect_a_leader_and_replicate);
+    tcase_add_test(t, the_log_cache_grows_only_while_a_member_lags);
     tcase_add_test(t, a_written_only_entry_commits_without_a_sync);
     tcase_add_test(t, a_synced_entry_waits_for_the_sync_and_delays_later_entries);
     tcase_add_test(t, a_restarted_follower_catches_up);
