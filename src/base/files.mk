@@ -5,6 +5,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/blob.c src/base/blob.h \
 	src/base/bytes.c src/base/bytes.h \
 	src/base/calendar.c src/base/calendar.h \
+	src/base/cert.c src/base/cert.h \
 	src/base/crc32c.c src/base/crc32c.h \
 	src/base/exit_code.h \
 	src/base/file.c src/base/file.h \

@@ -1,11 +1,17 @@
-/* Parses and validates the configuration file. The inih library splits the lines, and
- * the KEYS table defines the type and range of each key. */
+/* Parses and validates the configuration. The inih library splits the lines of the file,
+ * and the KEYS table defines the type and range of each key.
+ *
+ * The sources are read in order of precedence (enum source). The first source that has a
+ * key determines its value, and later sources are ignored for that key. */
 #include "config/config.h"
 
+#include "base/file.h"
+#include "base/limits.h"
 #include "base/mem.h"
 #include "cluster/address.h"
 #include "protocol/websocket/handshake.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <ini.h>
@@ -16,13 +22,22 @@
 #include <string.h>
 #include <unistd.h>
 
-#define LINE_MAX_BYTES 190 /* inih truncates lines at 200 bytes. */
-#define WHITESPACE     " \t\r\v\f"
+#define LINE_MAX_BYTES         190 /* inih truncates lines at 200 bytes. */
+#define WHITESPACE             " \t\n\r\v\f"
+#define VARIABLE_BYTES         64 /* The buffer size for the name of an environment variable. */
+#define SECRET_MAX_BYTES       160
+#define ADMIN_SECRET_MIN_BYTES 16
+
+enum source { SOURCE_NONE, SOURCE_PROGRAM, SOURCE_ENVIRONMENT, SOURCE_FILE };
 
 enum key_type {
     KEY_TEXT,
-    KEY_ADDRESS, /* HOST:PORT. Can be empty if the key is optional. */
-    KEY_QUEUE,   /* A queue name, or empty. */
+    KEY_ADDRESS,    /* HOST:PORT. Can be empty if the key is optional. */
+    KEY_QUEUE,      /* A queue name, or empty. */
+    KEY_SECRET,     /* Text that no message may show. */
+    KEY_ACCESS_KEY, /* A secret of the form ID:SECRET. */
+    /* The path of a file that contains the value for the preceding row of KEYS. */
+    KEY_SECRET_FILE,
     KEY_NUMBER,
     KEY_SWITCH,
     KEY_LISTEN,
@@ -59,7 +74,13 @@ const struct listener_info LISTENER_INFO[] = {LISTENERS(LISTENER_ROW)};
 
 static const struct key KEYS[] = {
     NUMBER_KEY("node-id", node_id, 1, NODE_ID_MAX, true),
-    TEXT_KEY("cluster-token", cluster_token, true),
+    {"cluster-token", KEY_SECRET, offsetof(struct config, cluster_token), 0, 0, true},
+    {"cluster-token-file", KEY_SECRET_FILE, offsetof(struct config, cluster_token_file),
+     0, 0, false},
+    {"initial-admin-key", KEY_ACCESS_KEY, offsetof(struct config, initial_admin_key), 0,
+     0, false},
+    {"initial-admin-key-file", KEY_SECRET_FILE,
+     offsetof(struct config, initial_admin_key_file), 0, 0, false},
     {"initial-cluster", KEY_MEMBERS, offsetof(struct config, initial_cluster), 0, 0,
      true},
     TEXT_KEY("data-dir", data_dir, true),
@@ -102,10 +123,13 @@ static const struct key KEYS[] = {
 struct reading {
     struct config *config;
     FILE *file;
-    int line;       /* The number of the line that was read last. */
-    int bad_line;   /* The number of the line with the first error. */
-    char what[200]; /* The message for the first invalid key, value or section. */
-    bool seen[KEY_COUNT];
+    int line;           /* The number of the line that was read last. */
+    int bad_line;       /* The number of the line with the first error. */
+    char what[400];     /* The message for the first invalid key, value or section. */
+    enum source source; /* The source that is being read. */
+    /* The source that has set each key and each queue setting. */
+    enum source key_sources[KEY_COUNT];
+    enum source setting_sources[SETTING_COUNT];
 };
 
 char *
@@ -249,6 +273,101 @@ reject_value(struct reading *r, const struct key *key, const char *value)
     return false;
 }
 
+bool
+config_parse_access_key(const char *text,
+                        struct slice *ret_id,
+                        struct slice *ret_secret)
+{
+    static const char allowed[] = "abcdefghijklmnopqrstuvwxyz"
+                                  "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
+    size_t id_size = strspn(text, allowed);
+    if (id_size == 0 || id_size > LIMIT_ACCESS_ID_BYTES || text[id_size] != ':')
+        return false;
+    const char *secret = text + id_size + 1;
+    size_t size = strspn(secret, allowed);
+    *ret_id = slice_of(text, id_size);
+    *ret_secret = slice_of(secret, size);
+    return size > 0 && size <= LIMIT_ACCESS_SECRET_BYTES && secret[size] == '\0';
+}
+
+/* Returns true if secret looks like the text of an example or an unexpanded template. */
+static bool
+is_placeholder(const char *secret)
+{
+    static const char *const words[] = {"changeme",   "change-me",  "change_me",
+                                        "replaceme",  "replace-me", "replace_me",
+                                        "placeholder"};
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
+        if (strcasestr(secret, words[i]) != NULL)
+            return true;
+    return secret[0] == '<' || strncmp(secret, "${", 2) == 0 ||
+           strncmp(secret, "{{", 2) == 0;
+}
+
+/* Returns the reason why value is not valid for a secret key, or NULL if it is valid. */
+static const char *
+find_secret_error(const struct reading *r, const struct key *key, const char *value)
+{
+    struct slice id, secret;
+    bool may_be_weak = r->source == SOURCE_PROGRAM;
+    if (value[0] == '\0' || strlen(value) > SECRET_MAX_BYTES ||
+        strchr(value, '\n') != NULL)
+        return "expected one line of 1 to 160 bytes";
+    if (!may_be_weak && is_placeholder(value))
+        return "the secret is a placeholder: generate one with 'openssl rand -hex 16'";
+    if (key->type != KEY_ACCESS_KEY)
+        return NULL;
+    if (!config_parse_access_key(value, &id, &secret))
+        return "expected ID:SECRET, each with 1 to 64 characters from A-Z, a-z, 0-9, "
+               "'-' and '_'";
+    if (!may_be_weak && secret.size < ADMIN_SECRET_MIN_BYTES)
+        return "the secret has fewer than 16 characters: generate one with 'openssl "
+               "rand -hex 16'";
+    return NULL;
+}
+
+static char **
+text_field(struct config *c, const struct key *key)
+{
+    return (char **)(void *)((char *)c + key->offset);
+}
+
+/* Sets a secret key. An error message begins with `origin` and omits the value. */
+static bool
+set_secret(struct reading *r,
+           const struct key *key,
+           const char *origin,
+           const char *value)
+{
+    const char *error = find_secret_error(r, key, value);
+    if (error != NULL)
+        return fail(r, "%s: %s", origin, error);
+    *text_field(r->config, key) = config_copy_text(value);
+    return true;
+}
+
+/* Reads the file at path, and sets the secret key that precedes file_key in KEYS. */
+static bool
+set_secret_file(struct reading *r, const struct key *file_key, const char *path)
+{
+    struct bytes text = {.is_secret = true};
+    char origin[256];
+    bool is_valid = false;
+    (void)snprintf(origin, sizeof origin, "%s: %s", file_key->name, path);
+    *text_field(r->config, file_key) = config_copy_text(path);
+    enum status st = file_read(path, 4096, &text);
+    int error = st == ST_RANGE ? EFBIG : errno;
+    bytes_put_u8(&text, 0);
+    if (st != ST_OK)
+        (void)fail(r, "%s: %s", origin, strerror(error));
+    else if (strlen((char *)text.data) != text.size - 1)
+        (void)fail(r, "%s: %s", origin, "the file contains a NUL byte");
+    else
+        is_valid = set_secret(r, file_key - 1, origin, trim((char *)text.data));
+    bytes_fini(&text);
+    return is_valid;
+}
+
 static bool
 set_key(struct reading *r, const struct key *key, const char *value)
 {
@@ -256,6 +375,13 @@ set_key(struct reading *r, const struct key *key, const char *value)
     char *scratch = config_copy_text(value);
     bool is_valid = true;
     switch (key->type) {
+    case KEY_SECRET:
+    case KEY_ACCESS_KEY:
+        mem_free_secret(scratch);
+        return set_secret(r, key, key->name, value);
+    case KEY_SECRET_FILE:
+        mem_free(scratch);
+        return set_secret_file(r, key, value);
     case KEY_ADDRESS:
     case KEY_QUEUE:
     case KEY_TEXT:
@@ -290,14 +416,24 @@ set_key(struct reading *r, const struct key *key, const char *value)
     return is_valid || reject_value(r, key, value);
 }
 
+/* Returns true if the configuration can give new queues a default for this setting. */
+static bool
+is_configurable(enum setting_id id)
+{
+    return id != SETTING_COUNT && id != SETTING_LOG_LEVEL &&
+           id != SETTING_DEAD_LETTER_QUEUE;
+}
+
 static bool
 set_setting(struct reading *r, const char *name, const char *value)
 {
     enum setting_id id = setting_find(slice_from_text(name));
     uint64_t number = 0;
-    if (id == SETTING_COUNT || id == SETTING_LOG_LEVEL ||
-        id == SETTING_DEAD_LETTER_QUEUE)
+    if (!is_configurable(id))
         return fail(r, "unknown key '%s'%.0s", name, value);
+    if (r->config->has_setting[id] && r->setting_sources[id] != r->source)
+        return true;
+    r->setting_sources[id] = r->source;
     if (id >= SETTING_BASE_COUNT) {
         char range[SETTING_RANGE_BYTES];
         setting_describe(id, range);
@@ -316,34 +452,88 @@ set_setting(struct reading *r, const char *name, const char *value)
     return true;
 }
 
+/* Sets a key or a queue setting, unless a source of higher precedence has set it. */
+static bool
+set_value(struct reading *r, const char *name, const char *value)
+{
+    for (size_t i = 0; i < KEY_COUNT; i++) {
+        if (strcmp(KEYS[i].name, name) != 0)
+            continue;
+        /* A secret and the path of its file count as one key. */
+        size_t row = KEYS[i].type == KEY_SECRET_FILE ? i - 1 : i;
+        enum source earlier = r->key_sources[row];
+        if (earlier != SOURCE_NONE && earlier != r->source)
+            return true;
+        if (earlier != SOURCE_NONE && KEYS[i].type != KEY_LISTEN &&
+            KEYS[i].type != KEY_MEMBERS)
+            return fail(r, "%s is set more than once%.0s", KEYS[row].name, "");
+        r->key_sources[row] = r->source;
+        return set_key(r, &KEYS[i], value);
+    }
+    return set_setting(r, name, value);
+}
+
 static int
 line_cb(void *ctx, const char *section, const char *name, const char *value)
 {
     struct reading *r = ctx;
     if (section[0] != '\0')
         return fail(r, "section '[%s]': sections are not supported%.0s", section, "");
-    if (value == NULL)
-        value = "";
-    for (size_t i = 0; i < KEY_COUNT; i++) {
-        if (strcmp(KEYS[i].name, name) != 0)
-            continue;
-        if (r->seen[i] && KEYS[i].type != KEY_LISTEN && KEYS[i].type != KEY_MEMBERS)
-            return fail(r, "%s is set more than once%.0s", name, "");
-        r->seen[i] = true;
-        return set_key(r, &KEYS[i], value);
-    }
-    return set_setting(r, name, value);
+    return set_value(r, name, value == NULL ? "" : value);
+}
+
+static void
+name_variable(const char *key, char ret_name[VARIABLE_BYTES])
+{
+    (void)snprintf(ret_name, VARIABLE_BYTES, "HOLDFAST_%s", key);
+    for (char *at = ret_name; *at != '\0'; at++)
+        *at = (char)(*at == '-' ? '_' : toupper((unsigned char)*at));
+}
+
+static enum status
+read_variable(struct reading *r, const char *key, char *error, size_t error_size)
+{
+    char name[VARIABLE_BYTES];
+    name_variable(key, name);
+    const char *text = getenv(name);
+    if (text == NULL)
+        return ST_OK;
+    char *copy = config_copy_text(text);
+    const char *value = trim(copy);
+    bool is_valid = value[0] == '\0' || set_value(r, key, value);
+    mem_free_secret(copy);
+    if (!is_valid)
+        (void)snprintf(error, error_size, "%s: %s", name, r->what);
+    return is_valid ? ST_OK : ST_INVALID;
+}
+
+/* Reads the variables of all known keys. Other variables that begin with HOLDFAST_ are not
+ * errors, because the client libraries and Kubernetes also use that prefix. */
+static enum status
+read_environment(struct reading *r, char *error, size_t error_size)
+{
+    enum status st = ST_OK;
+    r->source = SOURCE_ENVIRONMENT;
+    for (size_t i = 0; i < KEY_COUNT && st == ST_OK; i++)
+        st = read_variable(r, KEYS[i].name, error, error_size);
+    for (enum setting_id id = 0; id < SETTING_COUNT && st == ST_OK; id++)
+        if (is_configurable(id))
+            st = read_variable(r, setting_info(id)->name, error, error_size);
+    return st;
 }
 
 static enum status
 check_required(const struct reading *r, char *error, size_t error_size)
 {
-    for (size_t i = 0; i < KEY_COUNT; i++)
-        if (KEYS[i].is_required && !r->seen[i]) {
-            (void)snprintf(error, error_size, "%s: %s is missing", r->config->file,
-                           KEYS[i].name);
-            return ST_INVALID;
-        }
+    for (size_t i = 0; i < KEY_COUNT; i++) {
+        char name[VARIABLE_BYTES];
+        if (!KEYS[i].is_required || r->key_sources[i] != SOURCE_NONE)
+            continue;
+        name_variable(KEYS[i].name, name);
+        (void)snprintf(error, error_size, "%s: %s is missing", r->config->file,
+                       r->source == SOURCE_FILE ? KEYS[i].name : name);
+        return ST_INVALID;
+    }
     return ST_OK;
 }
 
@@ -381,38 +571,31 @@ next_line(char *line, int size, void *ctx)
 }
 
 static enum status
-parse_file(FILE *f, struct config *c, char *error, size_t error_size)
+read_file(struct reading *r, const char *path, char *error, size_t error_size)
 {
-    struct reading r = {.config = c, .file = f};
-    unsigned line;
-    const char *cut = find_truncated_line(f, &line);
-    if (cut != NULL) {
-        (void)snprintf(error, error_size, "%s:%u: %s", c->file, line, cut);
-        return ST_INVALID;
-    }
-    int bad_line = ini_parse_stream(next_line, &r, line_cb, &r);
-    if (bad_line != 0) {
-        (void)snprintf(error, error_size, "%s:%d: %s", c->file, bad_line,
-                       r.bad_line == bad_line ? r.what : "expected 'key = value'");
-        return ST_INVALID;
-    }
-    enum status st = check_required(&r, error, error_size);
-    return st == ST_OK ? config_complete(c, error, error_size) : st;
-}
-
-enum status
-config_read(const char *path,
-            char *error,
-            size_t error_size,
-            struct config **ret_config)
-{
-    FILE *f = fopen(path, "re");
-    if (f == NULL) {
+    r->source = SOURCE_FILE;
+    r->file = fopen(path, "re");
+    if (r->file == NULL) {
         (void)snprintf(error, error_size, "%s: %s", path, strerror(errno));
         return ST_NOTFOUND;
     }
+    unsigned line;
+    const char *cut = find_truncated_line(r->file, &line);
+    int bad_line = cut != NULL ? 0 : ini_parse_stream(next_line, r, line_cb, r);
+    (void)fclose(r->file);
+    if (cut != NULL)
+        (void)snprintf(error, error_size, "%s:%u: %s", path, line, cut);
+    else if (bad_line != 0)
+        (void)snprintf(error, error_size, "%s:%d: %s", path, bad_line,
+                       r->bad_line == bad_line ? r->what : "expected 'key = value'");
+    return cut != NULL || bad_line != 0 ? ST_INVALID : ST_OK;
+}
+
+static struct config *
+config_new(const char *name)
+{
     struct config *c = mem_calloc(1, sizeof *c);
-    c->file = config_copy_text(path);
+    c->file = config_copy_text(name);
     c->election_ms = 1000;
     c->heartbeat_ms = 100;
     c->recovery_grace_secs = 30;
@@ -422,14 +605,60 @@ config_read(const char *path,
     c->amqp_transaction_secs = 300;
     c->auto_create = true;
     c->log_level = LOG_INFO;
-    enum status st = parse_file(f, c, error, error_size);
-    (void)fclose(f);
-    if (st != ST_OK) {
-        config_free(c);
-        return st;
-    }
-    *ret_config = c;
-    return ST_OK;
+    return c;
+}
+
+/* Completes the configuration if reading its sources returned ST_OK in st. Frees the
+ * configuration on any failure. */
+static enum status
+finish(struct reading *r,
+       enum status st,
+       char *error,
+       size_t error_size,
+       struct config **ret_config)
+{
+    if (st == ST_OK)
+        st = check_required(r, error, error_size);
+    if (st == ST_OK)
+        st = config_complete(r->config, error, error_size);
+    if (st == ST_OK)
+        *ret_config = r->config;
+    else
+        config_free(r->config);
+    return st;
+}
+
+enum status
+config_read(const char *path,
+            char *error,
+            size_t error_size,
+            struct config **ret_config)
+{
+    struct reading r = {.config = config_new(path)};
+    enum status st = read_environment(&r, error, error_size);
+    if (st == ST_OK && strcmp(path, CONFIG_ENVIRONMENT) != 0)
+        st = read_file(&r, path, error, error_size);
+    return finish(&r, st, error, error_size, ret_config);
+}
+
+enum status
+config_build(const char *name,
+             const struct config_value *values,
+             size_t count,
+             char *error,
+             size_t error_size,
+             struct config **ret_config)
+{
+    struct reading r = {.config = config_new(name), .source = SOURCE_PROGRAM};
+    enum status st = ST_OK;
+    for (size_t i = 0; i < count && st == ST_OK; i++)
+        if (!set_value(&r, values[i].key, values[i].value)) {
+            (void)snprintf(error, error_size, "%s: %s", name, r.what);
+            st = ST_INVALID;
+        }
+    if (st == ST_OK)
+        st = read_environment(&r, error, error_size);
+    return finish(&r, st, error, error_size, ret_config);
 }
 
 static void
@@ -446,8 +675,10 @@ config_free(struct config *c)
         return;
     for (size_t i = 0; i < KEY_COUNT; i++)
         if (KEYS[i].type == KEY_TEXT || KEYS[i].type == KEY_ADDRESS ||
-            KEYS[i].type == KEY_QUEUE)
-            mem_free(*(char **)(void *)((char *)c + KEYS[i].offset));
+            KEYS[i].type == KEY_QUEUE || KEYS[i].type == KEY_SECRET_FILE)
+            mem_free(*text_field(c, &KEYS[i]));
+        else if (KEYS[i].type == KEY_SECRET || KEYS[i].type == KEY_ACCESS_KEY)
+            mem_free_secret(*text_field(c, &KEYS[i]));
         else if (KEYS[i].type == KEY_LISTEN)
             free_listen((void *)((char *)c + KEYS[i].offset));
     mem_free(c->file);

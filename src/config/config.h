@@ -1,9 +1,12 @@
-/* Reads holdfast.conf once at startup. holdfast.conf(5) documents every key.
+/* Reads the configuration once at startup. holdfast.conf(5) documents every key.
  *
  * The file is in INI format without sections, with one `key = value` per line. Keys
  * that take a list can be repeated. An unknown key, an invalid value or a missing
  * required key is an error. The error message names the file and, if there is one, the
- * line. */
+ * line.
+ *
+ * Each key also has an environment variable, such as HOLDFAST_NODE_ID for node-id. A
+ * variable that is not empty replaces all lines of its key in the file. */
 #ifndef HF_CONFIG_CONFIG_H
 #define HF_CONFIG_CONFIG_H
 
@@ -15,6 +18,8 @@
 #define CONFIG_NETWORK_THREADS_MAX 64
 #define NODE_ID_MAX                1000000
 #define CONFIG_BOOT_ID_FILE        "/proc/sys/kernel/random/boot_id"
+/* The argument of --config that selects the environment alone, without a file. */
+#define CONFIG_ENVIRONMENT         "env"
 
 /* The client listeners. The configuration keys, the startup checks and the sockets are
  * all derived from this table. Its columns are:
@@ -56,9 +61,14 @@ struct config_listen {
 };
 
 struct config {
-    char *file; /* The path of the configuration file, for messages. */
+    /* The path of the configuration file, or CONFIG_ENVIRONMENT, for messages. */
+    char *file;
     uint64_t node_id;
     char *cluster_token;
+    char *cluster_token_file; /* The file that cluster_token was read from, or NULL. */
+    char *initial_admin_key;  /* "ID:SECRET", or NULL. */
+    /* The file that initial_admin_key was read from, or NULL. */
+    char *initial_admin_key_file;
     struct rlog_members initial_cluster;
     char *data_dir;
     struct config_listen listen[LISTENER_COUNT];
@@ -98,8 +108,9 @@ struct config {
     uint64_t settings[SETTING_COUNT];
 };
 
-/* Reads and validates the configuration file. The caller frees the result with
- * config_free().
+/* Reads and validates the configuration from the environment and the file at path. If
+ * path is CONFIG_ENVIRONMENT, no configuration file is read. The caller frees the result
+ * with config_free().
  *
  * Returns ST_NOTFOUND if the file cannot be opened, and ST_INVALID if its content is
  * invalid. In both cases, error receives a message such as "FILE:LINE: reason". */
@@ -107,6 +118,21 @@ enum status config_read(const char *path,
                         char *error,
                         size_t error_size,
                         struct config **ret_config) MUST_USE;
+
+struct config_value {
+    const char *key;
+    const char *value;
+};
+
+/* Works like config_read(), but takes the given values instead of a file, and gives them
+ * precedence over the environment. Their secrets may be short or placeholders, because
+ * `holdfastd --dev` accepts any access key. Messages begin with `name`. */
+enum status config_build(const char *name,
+                         const struct config_value *values,
+                         size_t count,
+                         char *error,
+                         size_t error_size,
+                         struct config **ret_config) MUST_USE;
 
 /* Frees a configuration, even a partially read one. Accepts NULL. */
 void config_free(struct config *c);
@@ -125,6 +151,12 @@ char *config_copy_text(const char *text);
 /* Parses an unsigned decimal integer. Returns false if text contains anything else or
  * the value overflows. */
 bool config_parse_number(const char *text, uint64_t *ret_value) MUST_USE;
+
+/* Splits an access key of the form "ID:SECRET" into slices that borrow from text. Returns
+ * false if the id or the secret is empty, is too long or has an invalid character. */
+bool config_parse_access_key(const char *text,
+                             struct slice *ret_id,
+                             struct slice *ret_secret) MUST_USE;
 
 /* Returns true if text is a valid HOST:PORT address. */
 bool config_is_address(const char *text);

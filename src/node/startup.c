@@ -1,8 +1,10 @@
 /* Reports startup progress to the log, the service manager and the health pages while
- * the node reads its log, loads its snapshot and applies the later entries. */
+ * the node reads its log, loads its snapshot and applies the later entries. Also creates
+ * the first access key of a new cluster. */
 #include "node/parts.h"
 
 #include "base/mem.h"
+#include "broker/audit.h"
 #include "node/http_endpoints.h"
 #include "raft/offline/restore.h"
 
@@ -88,4 +90,25 @@ node_read_backup_id(struct node *n)
                   log_quote(status_name(st)),
                   log_quote("this node cannot detect peers that were restored from a "
                             "different backup"));
+}
+
+void
+node_create_initial_key(struct node *n)
+{
+    struct broker *b = replica_broker(n->replica);
+    struct record_access key = {
+        .rules = slice_from_text("*:publish,consume,inspect,manage,admin")};
+    uint64_t batch = 0;
+    /* Key numbers are never reused, so next_key also shows that a deleted key once existed.
+     * If the record is lost in a failover, next_key reverts and the next leader retries. */
+    if (n->config->initial_admin_key == NULL || n->backup_id != 0 ||
+        replica_state(n->replica)->next_key != KEY_FIRST || !broker_is_leading(b) ||
+        !replica_accepts_requests(n->replica) ||
+        !config_parse_access_key(n->config->initial_admin_key, &key.id,
+                                 &key.secrets[0]))
+        return;
+    broker_set_actor(b, NULL);
+    if (broker_set_access(b, &key, &batch) == ST_OK)
+        log_event(LOG_INFO, "keys.initialized", "id=%.*s", (int)key.id.size,
+                  (const char *)key.id.data);
 }

@@ -138,7 +138,15 @@ static bool
 check_read(const struct config *c)
 {
     char boot_id[256];
-    bool is_valid = is_readable(c, "--config", c->file);
+    bool is_valid =
+        strcmp(c->file, CONFIG_ENVIRONMENT) == 0 || is_readable(c, "--config", c->file);
+    if (c->cluster_token_file != NULL)
+        is_valid =
+            is_readable(c, "cluster-token-file", c->cluster_token_file) && is_valid;
+    if (c->initial_admin_key_file != NULL)
+        is_valid =
+            is_readable(c, "initial-admin-key-file", c->initial_admin_key_file) &&
+            is_valid;
     if (config_boot_id(c->boot_id_file, boot_id, sizeof boot_id) != ST_OK)
         is_valid = report_error(c, "boot-id-file", c->boot_id_file, strerror(errno));
     return is_valid;

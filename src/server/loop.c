@@ -168,6 +168,7 @@ tick_cb(uv_prepare_t *prepare)
     uint64_t wall_ms = node_wall_ms();
     uint64_t now = node_now_ms();
     replica_tick(n->replica, now, wall_ms);
+    node_create_initial_key(n);
     handle_mail(n);
     handle_passwords(n, now);
     replica_end_iteration(n->replica, now);

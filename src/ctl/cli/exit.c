@@ -89,6 +89,9 @@ ctl_fail_file(const struct options *o, const char *path)
 enum ctl_exit
 ctl_check_file(const struct options *o, const char *path)
 {
+    /* With `--config env`, holdfastd reads only its environment variables. */
+    if (path != NULL && path == o->config && strcmp(path, "env") == 0)
+        return CTL_DONE;
     int fd = path != NULL ? open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK) : -1;
     if (path != NULL && fd < 0)
         return ctl_fail_file(o, path);

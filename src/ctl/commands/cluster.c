@@ -2,6 +2,7 @@
  * of steps, and the node performs one step per request (src/admin/commands/members.c).
  * This file repeats the request until the change is done. Running an interrupted
  * command again resumes the change. */
+#include "base/cert.h"
 #include "base/file.h"
 #include "base/json.h"
 #include "base/mem.h"
@@ -10,7 +11,6 @@
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/cli/progress.h"
-#include "ctl/commands/cert.h"
 #include "ctl/commands/commands.h"
 #include "ctl/transport/socket.h"
 

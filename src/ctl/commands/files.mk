@@ -8,7 +8,6 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/admin_settings.c \
 	src/ctl/commands/backup.c \
 	src/ctl/commands/bench.c \
-	src/ctl/commands/cert.c src/ctl/commands/cert.h \
 	src/ctl/commands/cert_commands.c \
 	src/ctl/commands/cert_show.c src/ctl/commands/cert_show.h \
 	src/ctl/commands/cluster.c \

@@ -303,6 +303,93 @@ START_TEST(a_missing_file_is_named)
 }
 END_TEST
 
+/* Reads VALID with `line` in place of its cluster-token line. */
+static enum status
+read_with_token(const char *line, char *error, size_t size, struct config **ret)
+{
+    char text[2048];
+    (void)snprintf(text, sizeof text, "node-id = 2\n%s\n%s", line,
+                   strstr(VALID, "initial-cluster"));
+    return read_text(text, error, size, ret);
+}
+
+START_TEST(environment_replaces_the_lines_of_the_file)
+{
+    char error[256] = "";
+    struct config *c = NULL;
+    setenv("HOLDFAST_WEBSOCKET_LISTEN", "127.0.0.1:1, 127.0.0.1:2,127.0.0.1:3", 1);
+    setenv("HOLDFAST_CLUSTER_TOKEN", "from-the-environment\n", 1);
+    setenv("HOLDFAST_MAX_DELIVERIES", "7", 1);
+    setenv("HOLDFAST_DATA_DIR", "", 1);
+    setenv("HOLDFAST_PORT", "tcp://10.0.0.1:9443", 1);
+    ck_assert_int_eq(
+        read_with_token("cluster-token-file = /nowhere\nmax-deliveries = 3", error,
+                        sizeof error, &c),
+        ST_OK);
+    ck_assert_uint_eq(c->listen[LISTENER_WEBSOCKET].count, 3);
+    ck_assert_str_eq(c->cluster_token, "from-the-environment");
+    ck_assert_uint_eq(c->settings[SETTING_MAX_DELIVERIES], 7);
+    ck_assert_str_eq(c->data_dir, "/var/lib/holdfast");
+    config_free(c);
+    ck_assert_int_eq(config_read(CONFIG_ENVIRONMENT, error, sizeof error, &c),
+                     ST_INVALID);
+    ck_assert_str_eq(error, "env: HOLDFAST_NODE_ID is missing");
+    setenv("HOLDFAST_MAX_DELIVERIES", "many", 1);
+    ck_assert_int_eq(read_text(VALID, error, sizeof error, &c), ST_INVALID);
+    ck_assert_ptr_eq(strstr(error, "HOLDFAST_MAX_DELIVERIES: "), error);
+    unsetenv("HOLDFAST_WEBSOCKET_LISTEN");
+    unsetenv("HOLDFAST_CLUSTER_TOKEN");
+    unsetenv("HOLDFAST_MAX_DELIVERIES");
+}
+END_TEST
+
+START_TEST(secret_is_read_from_its_file)
+{
+    char path[] = "/tmp/holdfast-secret-XXXXXX";
+    char lines[256];
+    char error[256] = "";
+    struct config *c = NULL;
+    int fd = mkstemp(path);
+    ck_assert_int_eq(write(fd, "ops:0123456789abcdef\n", 21), 21);
+    close(fd);
+    (void)snprintf(lines, sizeof lines,
+                   "cluster-token-file = %s\ninitial-admin-key-file = %s", path, path);
+    enum status st = read_with_token(lines, error, sizeof error, &c);
+    unlink(path);
+    ck_assert_int_eq(st, ST_OK);
+    ck_assert_str_eq(c->cluster_token, "ops:0123456789abcdef");
+    ck_assert_str_eq(c->initial_admin_key, "ops:0123456789abcdef");
+    config_free(c);
+}
+END_TEST
+
+START_TEST(unusable_secret_is_rejected_without_showing_it)
+{
+    static const char *const cases[][2] = {
+        {"cluster-token = change-me", ":2: cluster-token: the secret is a placeholder"},
+        {"cluster-token = hunter2-CHANGE_ME", "is a placeholder"},
+        {"cluster-token = ${hunter2}", "is a placeholder"},
+        {"cluster-token =", "expected one line"},
+        {"cluster-token-file = /nowhere", "cluster-token-file: /nowhere: No such file"},
+        {"cluster-token-file = /dev/zero", "File too large"},
+        {"cluster-token = a\ncluster-token-file = b",
+         "cluster-token is set more than once"},
+        {"initial-admin-key = ops:replace-me-hunter2-hunter2", "is a placeholder"},
+        {"initial-admin-key = ops:hunter2", "fewer than 16 characters"},
+        {"initial-admin-key = hunter2hunter2hunter2", "expected ID:SECRET"},
+        {"initial-admin-key = ops:hunter2/hunter2/hunter2", "expected ID:SECRET"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        char error[256] = "";
+        struct config *c = NULL;
+        ck_assert_int_eq(read_with_token(cases[i][0], error, sizeof error, &c),
+                         ST_INVALID);
+        ck_assert_msg(strstr(error, cases[i][1]) != NULL, "%s", error);
+        ck_assert_ptr_null(strstr(error, "hunter2"));
+    }
+}
+END_TEST
+
 Suite *
 config_suite(void)
 {
@@ -322,6 +409,9 @@ config_suite(void)
     tcase_add_test(t, a_nul_byte_is_refused_with_its_line);
     tcase_add_test(t, service_user_is_read_from_the_systemd_unit);
     tcase_add_test(t, a_missing_file_is_named);
+    tcase_add_test(t, environment_replaces_the_lines_of_the_file);
+    tcase_add_test(t, secret_is_read_from_its_file);
+    tcase_add_test(t, unusable_secret_is_rejected_without_showing_it);
     suite_add_tcase(s, t);
     return s;
 }

@@ -2,10 +2,10 @@
  * CA.
  *
  * A node certificate has the SAN DNS:node-<id>.holdfast.internal and both extended key
- * usages, as cluster/tls.h requires. This module works in memory, and cert_commands.c
- * writes the files. */
-#ifndef HF_CTL_COMMANDS_CERT_H
-#define HF_CTL_COMMANDS_CERT_H
+ * usages, as cluster/tls.h requires. This module works in memory, and its callers
+ * write the files. */
+#ifndef HF_BASE_CERT_H
+#define HF_BASE_CERT_H
 
 #include "base/bytes.h"
 
