@@ -1,6 +1,7 @@
 # holdfastd. All files except main.c and crash.c are in a library, so that tests can link them.
 noinst_LIBRARIES += src/server/libserver.a
 src_server_libserver_a_SOURCES = \
+	src/server/dev.c src/server/dev.h src/server/dev_internal.h src/server/dev_output.c src/server/dev_setup.c \
 	src/server/listeners.c src/server/listeners.h \
 	src/server/loop.c \
 	src/server/rejoin.c src/server/rejoin.h \

@@ -1,6 +1,7 @@
 /* Contains the entry point of holdfastd. It parses the arguments and the configuration,
  * and then runs a node or an offline command.
  *
+ *   --dev [OPTION]...                  run a single node for development (dev.h)
  *   --config FILE                      run a node
  *   --config FILE --check-config       check the configuration
  *   --config FILE --init               create the data directory of a new cluster
@@ -13,7 +14,7 @@
  *   --backup-extract FILE TO               extract one queue or remove the secrets
  *   --restore FILE --config FILE       create a data directory from a backup
  *
- * Operators use only the first two forms directly. holdfastctl runs the others for its
+ * Operators use only the first three forms directly. holdfastctl runs the others for its
  * data, cluster, backup and restore commands. */
 #include "admin/args.h"
 #include "admin/openapi.h"
@@ -29,6 +30,7 @@
 #include "offline/join.h"
 #include "offline/recover.h"
 #include "server/crash.h"
+#include "server/dev.h"
 #include "server/server.h"
 
 #include <errno.h>
@@ -41,7 +43,8 @@
 #include <unistd.h>
 
 static const char USAGE[] =
-    "usage: holdfastd --config FILE [--init [--json]]\n"
+    "usage: holdfastd --config FILE|env [--init [--json]]\n"
+    "       holdfastd --dev [--help] [OPTION]... [-- COMMAND...]\n"
     "       holdfastd --config FILE --check-config [--user NAME]\n"
     "       holdfastd --config FILE --join [--invite FILE] [--json]\n"
     "       holdfastd --config FILE --recover [--yes] [--json]\n"
@@ -202,9 +205,9 @@ assertion_failed_cb(void *ctx, const char *assertion)
 }
 
 /* Opens, runs and closes the node. Returns the exit code, or -1 if the node's data was
- * quarantined and the node must start again. */
+ * quarantined and the node must start again. dev is NULL without --dev. */
 static int
-run_once(struct config *c, bool has_log_file)
+run_once(struct config *c, struct dev *dev, bool has_log_file)
 {
     struct log_failure failure = {.status = ST_OK};
     struct node *n = NULL;
@@ -212,7 +215,11 @@ run_once(struct config *c, bool has_log_file)
     bool is_started = node_open(c, &failure, &n) == ST_OK;
     if (is_started) {
         assert_hook_set(assertion_failed_cb, n);
+        if (dev != NULL)
+            dev_attach(dev, n);
         code = node_run(n);
+        if (dev != NULL)
+            dev_detach(dev);
         assert_hook_set(NULL, NULL);
         node_close(n);
     }
@@ -226,7 +233,7 @@ run_once(struct config *c, bool has_log_file)
 }
 
 static int
-run_node(struct config *c)
+run_node(struct config *c, struct dev *dev)
 {
     uint64_t keys[2];
     log_set_format(c->log_format);
@@ -242,9 +249,18 @@ run_node(struct config *c)
     (void)signal(SIGPIPE, SIG_IGN);
     int code;
     do { /* DISK_QUARANTINES_PER_HOUR bounds the restarts. */
-        code = run_once(c, fd != STDERR_FILENO);
+        code = run_once(c, dev, fd != STDERR_FILENO);
     } while (code < 0);
     return code;
+}
+
+static int
+run_dev(int argc, char **argv)
+{
+    struct dev *dev = NULL;
+    struct config *c = NULL;
+    int code = dev_open(argc, argv, &dev, &c);
+    return dev == NULL ? code : dev_close(dev, run_node(c, dev));
 }
 
 /* Reports a configuration error as a log event when starting a node, and as plain text
@@ -283,6 +299,8 @@ main(int argc, char **argv)
     }
     if (argc == 2 && strcmp(argv[1], "--openapi") == 0)
         return print_openapi();
+    if (argc >= 2 && strcmp(argv[1], "--dev") == 0)
+        return run_dev(argc - 1, argv + 1);
     if (!parse_arguments(argc, argv, &arguments)) {
         (void)fputs(USAGE, stderr);
         return 2;
@@ -314,7 +332,7 @@ main(int argc, char **argv)
                                       .is_json = arguments.data.is_json,
                                       .is_confirmed = arguments.data.is_confirmed});
     else
-        code = arguments.is_check ? config_check(c, arguments.user) : run_node(c);
+        code = arguments.is_check ? config_check(c, arguments.user) : run_node(c, NULL);
     config_free(c);
     return code;
 }

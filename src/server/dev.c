@@ -1,0 +1,317 @@
+/* Parses the arguments of `holdfastd --dev`, waits until the node is ready, and supervises the
+ * user's command. */
+#include "server/dev.h"
+
+#include "base/exit_code.h"
+#include "base/mem.h"
+#include "server/dev_internal.h"
+#include "server/server.h"
+
+#include <arpa/inet.h>
+#include <getopt.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define BASE_PORT_DEFAULT 9443
+#define BASE_PORT_MAX     (UINT16_MAX - 80)
+#define READY_POLL_MS     2
+/* The exit codes that a shell uses for the same conditions. */
+#define EXIT_NOT_RUN      127
+#define EXIT_SIGNAL_BASE  128
+
+static const char HELP[] =
+    "usage: holdfastd --dev [OPTION]... [-- COMMAND [ARGUMENT]...]\n"
+    "\n"
+    "Runs one node for development and tests, and prints its endpoints and key.\n"
+    "With a COMMAND, runs the command against the node and exits with its status.\n"
+    "\n"
+    "  --dir DIR         keep the data in DIR (default: a temporary directory)\n"
+    "  --key ID:SECRET   use this access key (default: a random one)\n"
+    "  --base-port PORT  first port of the range (default 9443; 0: any free ports)\n"
+    "  --port NAME=PORT  port of one listener: websocket, sqs, sqs-tls, amqp,\n"
+    "                    amqp-tls, admin, metrics or cluster\n"
+    "  --listen IP       listen on this address (default 127.0.0.1; all: 0.0.0.0)\n"
+    "  --host NAME       host name for the printed URLs and the certificate\n"
+    "  --json            print one line of JSON\n";
+
+bool
+dev_fail(const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    (void)fputs("holdfastd: ", stderr);
+    (void)vfprintf(stderr, format, arguments);
+    (void)fputc('\n', stderr);
+    va_end(arguments);
+    return false;
+}
+
+/* --- arguments --- */
+
+struct parsing {
+    uint64_t base_port;
+    bool has_port[DEV_PORT_COUNT]; /* True for the ports that --port has set. */
+    bool wants_help;
+};
+
+static bool
+parse_port(struct dev *d, struct parsing *p, const char *text)
+{
+    for (size_t id = 0; id < DEV_PORT_COUNT; id++) {
+        size_t size = strlen(DEV_PORTS[id].name);
+        uint64_t port;
+        if (strncmp(text, DEV_PORTS[id].name, size) == 0 && text[size] == '=' &&
+            config_parse_number(text + size + 1, &port) && port <= UINT16_MAX) {
+            d->ports[id] = (uint16_t)port;
+            p->has_port[id] = true;
+            return true;
+        }
+    }
+    return dev_fail("--port %s: expected NAME=PORT, such as sqs=4566 (see 'holdfastd "
+                    "--dev --help')",
+                    text);
+}
+
+/* Handles a result of getopt_long(). `word` is the argument that contains the option. */
+static bool
+parse_option(struct dev *d, struct parsing *p, int option, const char *word)
+{
+    struct in6_addr address;
+    switch (option) {
+    case 'd':
+        d->dir_option = optarg;
+        return true;
+    case 'k':
+        d->key_option = optarg;
+        return true;
+    case 'b':
+        return (config_parse_number(optarg, &p->base_port) &&
+                p->base_port <= BASE_PORT_MAX) ||
+               dev_fail("--base-port %s: expected a number from 0 to %d", optarg,
+                        BASE_PORT_MAX);
+    case 'p':
+        return parse_port(d, p, optarg);
+    case 'l':
+        d->listen_option = optarg;
+        return inet_pton(AF_INET, optarg, &address) == 1 ||
+               inet_pton(AF_INET6, optarg, &address) == 1 ||
+               dev_fail("--listen %s: expected an IP address without a port, such as "
+                        "0.0.0.0",
+                        optarg);
+    case 'n':
+        d->host_option = optarg;
+        return true;
+    case 'j':
+        d->is_json = true;
+        return true;
+    case 'h':
+        p->wants_help = true;
+        return true;
+    case ':':
+        return dev_fail("%s needs a value", word);
+    default:
+        return dev_fail("--dev has no option %s (see 'holdfastd --dev --help')", word);
+    }
+}
+
+static bool
+parse_arguments(struct dev *d, struct parsing *p, int argc, char **argv)
+{
+    static const struct option options[] = {
+        {"dir", required_argument, NULL, 'd'},
+        {"key", required_argument, NULL, 'k'},
+        {"base-port", required_argument, NULL, 'b'},
+        {"port", required_argument, NULL, 'p'},
+        {"listen", required_argument, NULL, 'l'},
+        {"host", required_argument, NULL, 'n'},
+        {"json", no_argument, NULL, 'j'},
+        {"help", no_argument, NULL, 'h'},
+        {NULL, 0, NULL, 0},
+    };
+    int at = 1; /* The index of the next argument. */
+    int option;
+    while ((option = getopt_long(argc, argv, "+:", options, NULL)) != -1) {
+        if (!parse_option(d, p, option, argv[at]))
+            return false;
+        at = optind;
+    }
+    if (at < argc && strcmp(argv[at], "--") != 0)
+        return dev_fail("unexpected argument '%s': put -- before a command", argv[at]);
+    if (at + 1 == argc)
+        return dev_fail("a command must follow --");
+    d->command = at < argc ? argv + at + 1 : NULL;
+    if (d->command != NULL && d->is_json)
+        return dev_fail("use either --json or a command");
+    for (size_t id = 0; id < DEV_PORT_COUNT; id++)
+        if (!p->has_port[id] && p->base_port != 0)
+            d->ports[id] = (uint16_t)(p->base_port + DEV_PORTS[id].offset);
+    return true;
+}
+
+/* --- the running node --- */
+
+/* Blocks or unblocks the signals that stop the node. `how` is SIG_BLOCK or SIG_UNBLOCK. */
+static void
+mask_signals(int how)
+{
+    sigset_t set;
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, SIGINT);
+    (void)sigaddset(&set, SIGTERM);
+    (void)sigaddset(&set, SIGHUP);
+    (void)pthread_sigmask(how, &set, NULL);
+}
+
+static void
+stop(struct dev *d, int code)
+{
+    d->code = code;
+    (void)uv_timer_stop(&d->timer);
+    node_stop(d->node);
+}
+
+/* Stops the node, also on SIGHUP, which a closed terminal sends. If the user's command is running,
+ * the signal goes to the command instead, so that the command can still use the node while it
+ * cleans up. A second signal kills the command. */
+static void
+signal_cb(uv_signal_t *handle, int number)
+{
+    struct dev *d = handle->data;
+    if (!d->is_command_running) {
+        if (d->node->stop_until_ms == 0)
+            stop(d, d->command != NULL ? EXIT_SIGNAL_BASE + number : EXIT_DONE);
+        return;
+    }
+    /* A terminal sends Ctrl-C to the entire foreground process group, including the command. */
+    bool is_from_terminal = number == SIGINT && tcgetpgrp(STDIN_FILENO) == getpgrp();
+    if (d->was_command_signalled || !is_from_terminal)
+        (void)uv_process_kill(&d->process, d->was_command_signalled ? SIGKILL : number);
+    d->was_command_signalled = true;
+}
+
+static void
+command_exit_cb(uv_process_t *process, int64_t status, int signal_number)
+{
+    struct dev *d = process->data;
+    if (!d->is_command_running) /* dev_detach() has terminated the command. */
+        return;
+    d->is_command_running = false;
+    stop(d, signal_number != 0 ? EXIT_SIGNAL_BASE + signal_number : (int)status);
+}
+
+static void
+run_command(struct dev *d)
+{
+    uv_stdio_container_t stdio[3];
+    for (int fd = 0; fd < 3; fd++)
+        stdio[fd] = (uv_stdio_container_t){.flags = UV_INHERIT_FD, .data.fd = fd};
+    const uv_process_options_t options = {.exit_cb = command_exit_cb,
+                                          .file = d->command[0],
+                                          .args = d->command,
+                                          .stdio = stdio,
+                                          .stdio_count = 3};
+    mode_t node_umask = umask(d->user_umask);
+    int error = uv_spawn(&d->node->loop, &d->process, &options);
+    (void)umask(node_umask);
+    d->process.data = d;
+    d->is_command_running = error == 0;
+    if (error != 0) {
+        (void)dev_fail("cannot run %s: %s", d->command[0], uv_strerror(error));
+        stop(d, EXIT_NOT_RUN);
+    }
+}
+
+/* Returns true if the node accepts d->key. The node creates that key only in a new data directory. */
+static bool
+has_key(const struct dev *d)
+{
+    struct record_access key = {0};
+    return config_parse_access_key(d->key, &key.id, &key.secrets[0]) &&
+           access_keeps_secret(replica_state(d->node->replica), &key);
+}
+
+static void
+poll_ready_cb(uv_timer_t *timer)
+{
+    struct dev *d = timer->data;
+    struct node *n = d->node;
+    if (!n->accepts_clients || n->keyring.keys->may_be_old ||
+        replica_state(n->replica)->next_key == KEY_FIRST)
+        return;
+    (void)uv_timer_stop(timer);
+    if (!has_key(d)) {
+        (void)dev_fail(
+            "%s: the existing data has no access key '%.*s' with this secret: pass a "
+            "current key with --key, or delete the directory to start again",
+            d->dir, (int)strcspn(d->key, ":"), d->key);
+        stop(d, EXIT_FAILED);
+    } else if (d->command != NULL) {
+        run_command(d);
+    } else if (!dev_print(d)) {
+        stop(d, EXIT_FAILED);
+    }
+}
+
+void
+dev_attach(struct dev *d, struct node *n)
+{
+    d->node = n;
+    (void)uv_timer_init(&n->loop, &d->timer);
+    d->timer.data = d;
+    (void)uv_timer_start(&d->timer, poll_ready_cb, READY_POLL_MS, READY_POLL_MS);
+    for (size_t i = 0; i < sizeof n->signals / sizeof n->signals[0]; i++) {
+        if (n->signals[i].signum == SIGHUP && d->ignores_hangup)
+            continue;
+        n->signals[i].data = d;
+        (void)uv_signal_start(&n->signals[i], signal_cb, n->signals[i].signum);
+    }
+    mask_signals(SIG_UNBLOCK);
+}
+
+void
+dev_detach(struct dev *d)
+{
+    mask_signals(SIG_BLOCK);
+    (void)uv_timer_stop(&d->timer);
+    if (d->is_command_running)
+        (void)uv_process_kill(&d->process, SIGTERM);
+    d->is_command_running = false;
+}
+
+int
+dev_close(struct dev *d, int node_code)
+{
+    int code = node_code != EXIT_DONE ? node_code : d->code;
+    dev_remove_setup(d);
+    mem_free_secret(d);
+    return code;
+}
+
+int
+dev_open(int argc, char **argv, struct dev **ret_dev, struct config **ret_config)
+{
+    struct parsing p = {.base_port = BASE_PORT_DEFAULT};
+    struct dev *d = mem_calloc(1, sizeof *d);
+    bool is_valid = parse_arguments(d, &p, argc, argv);
+    *ret_dev = NULL;
+    if (!is_valid || p.wants_help) {
+        if (is_valid)
+            (void)fputs(HELP, stdout);
+        mem_free(d);
+        return is_valid ? EXIT_DONE : EXIT_USAGE;
+    }
+    mask_signals(SIG_BLOCK);
+    d->ignores_hangup = signal(SIGHUP, SIG_DFL) == SIG_IGN;
+    d->user_umask = umask(077);
+    if (!dev_setup(d))
+        return dev_close(d, EXIT_FAILED);
+    if (d->command != NULL)
+        dev_set_environment(d);
+    *ret_dev = d;
+    *ret_config = d->config;
+    return EXIT_DONE;
+}

@@ -1,0 +1,91 @@
+/* Declares the state and the functions that the source files of `holdfastd --dev` share. */
+#ifndef HF_SERVER_DEV_INTERNAL_H
+#define HF_SERVER_DEV_INTERNAL_H
+
+#include "base/limits.h"
+#include "server/dev.h"
+
+#include <limits.h>
+
+#define DEV_HOST_BYTES 256
+/* Enough for the directory followed by the name of any file in it. */
+#define DEV_PATH_BYTES (PATH_MAX + 32)
+
+enum dev_port_id {
+    DEV_WEBSOCKET,
+    DEV_SQS,
+    DEV_SQS_TLS,
+    DEV_AMQP,
+    DEV_AMQP_TLS,
+    DEV_ADMIN,
+    DEV_METRICS,
+    DEV_CLUSTER,
+    DEV_PORT_COUNT,
+};
+
+struct dev_port_info {
+    const char *name;   /* The name for --port and in the JSON output. */
+    const char *key;    /* The configuration key. */
+    unsigned offset;    /* The distance from --base-port. */
+    const char *scheme; /* The URL scheme, or NULL if clients do not use the port. */
+    const char *title;
+};
+
+extern const struct dev_port_info DEV_PORTS[DEV_PORT_COUNT];
+
+struct dev {
+    /* The command line. The strings are borrowed, and are NULL if they were not given. */
+    const char *dir_option;
+    const char *listen_option;
+    const char *host_option;
+    const char *key_option;
+    char **command;
+    bool is_json;
+
+    uint16_t ports[DEV_PORT_COUNT]; /* A 0 is replaced by a free port. */
+    /* Sockets that are bound to the ports but do not listen, or -1. */
+    int reservations[DEV_PORT_COUNT];
+    char dir[PATH_MAX]; /* The absolute path, or empty until the directory exists. */
+    int dir_fd;         /* Holds the lock on the directory, or is -1. */
+    char key[LIMIT_ACCESS_ID_BYTES + LIMIT_ACCESS_SECRET_BYTES + 2]; /* ID:SECRET */
+    struct config *config;
+
+    struct node *node;
+    uv_timer_t timer;     /* Polls the node until it is ready. */
+    uv_process_t process; /* The user's command. */
+    bool is_command_running;
+    bool was_command_signalled;
+    bool
+        ignores_hangup; /* True if the process inherited an ignored SIGHUP, as from nohup. */
+    mode_t user_umask; /* The inherited umask, which the user's command gets. */
+    int code;          /* The exit code if the node itself stops cleanly. */
+};
+
+/* Prints an error message on standard error and returns false. */
+bool dev_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+/* Reserves the ports, creates the files and sets d->config. Prints an error and returns false on
+ * failure. Call dev_remove_setup() in either case. */
+bool dev_setup(struct dev *d) MUST_USE;
+
+/* Releases everything that dev_setup() acquired, and deletes a temporary directory. */
+void dev_remove_setup(struct dev *d);
+
+/* Returns the IP address on which the client listeners accept connections. */
+const char *dev_listen_address(const struct dev *d);
+
+/* Returns the host name or IP address that clients use. */
+const char *dev_host(const struct dev *d);
+
+/* Writes "HOST:PORT", with brackets around an IPv6 address. */
+void dev_format_address(const char *host, unsigned port, char *out, size_t size);
+
+/* Adds the variables that configure clients to the environment of this process. Call it before
+ * any thread starts. */
+void dev_set_environment(const struct dev *d);
+
+/* Prints the endpoints, the access key and the variables for clients on standard output. Prints
+ * an error and returns false if standard output cannot be written. */
+bool dev_print(const struct dev *d) MUST_USE;
+
+#endif

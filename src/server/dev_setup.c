@@ -1,0 +1,411 @@
+/* Prepares the ports, files and configuration for `holdfastd --dev`. DEVELOPMENT MODE in
+ * holdfastd(8) lists the files. */
+#include "server/dev_internal.h"
+
+#include "base/cert.h"
+#include "base/file.h"
+#include "base/mem.h"
+#include "net/socket.h"
+#include "raft/offline/init.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <netinet/in.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#define LOOPBACK   "127.0.0.1"
+/* An empty file that shows that --dev created the other files in its directory. */
+#define MARKER     "holdfast-dev"
+#define VALUES_MAX 32
+
+/* The offsets are those of deploy/local-cluster, so the same client configuration fits both. */
+const struct dev_port_info DEV_PORTS[DEV_PORT_COUNT] = {
+    [DEV_WEBSOCKET] = {"websocket", "websocket-listen", 0, "wss", "WebSocket"},
+    [DEV_SQS] = {"sqs", "sqs-listen", 60, "http", "SQS, SNS and SMQ"},
+    [DEV_SQS_TLS] = {"sqs-tls", "sqs-tls-listen", 70, "https",
+                     "SQS, SNS and SMQ over TLS"},
+    [DEV_AMQP] = {"amqp", "amqp-listen", 40, "amqp", "AMQP 1.0"},
+    [DEV_AMQP_TLS] = {"amqp-tls", "amqp-tls-listen", 50, "amqps", "AMQP 1.0 over TLS"},
+    [DEV_ADMIN] = {"admin", "admin-listen", 80, "https", "Console and admin API"},
+    [DEV_METRICS] = {"metrics", "metrics-listen", 20, "http",
+                     "Metrics and health checks"},
+    [DEV_CLUSTER] = {"cluster", "cluster-listen", 10, NULL, NULL},
+};
+
+/* --- addresses and ports --- */
+
+const char *
+dev_listen_address(const struct dev *d)
+{
+    return d->listen_option != NULL ? d->listen_option : LOOPBACK;
+}
+
+const char *
+dev_host(const struct dev *d)
+{
+    const char *address = dev_listen_address(d);
+    if (d->host_option != NULL)
+        return d->host_option;
+    if (strcmp(address, "::") == 0)
+        return "::1";
+    return strcmp(address, "0.0.0.0") == 0 ? LOOPBACK : address;
+}
+
+void
+dev_format_address(const char *host, unsigned port, char *out, size_t size)
+{
+    (void)snprintf(out, size, strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host,
+                   port);
+}
+
+/* The node has no peers, so --listen does not apply to the peer listener. */
+static const char *
+address_of(const struct dev *d, size_t id)
+{
+    return id == DEV_CLUSTER ? LOOPBACK : dev_listen_address(d);
+}
+
+/* Binds a socket to a port, or to a free port if the number is 0. The socket stays open so that
+ * the kernel does not give a free port to another process before the node listens on it.
+ * SO_REUSEADDR lets the node bind the same port. */
+static bool
+reserve_port(struct dev *d, size_t id)
+{
+    const char *name = DEV_PORTS[id].name;
+    const char *host = address_of(d, id);
+    struct socket_address at;
+    size_t count = 0;
+    char port[8];
+    int on = 1;
+    for (size_t other = 0; other < id; other++)
+        if (d->ports[id] != 0 && d->ports[id] == d->ports[other])
+            return dev_fail(
+                "the listeners %s and %s both have port %u: change one with --port",
+                DEV_PORTS[other].name, name, d->ports[id]);
+    (void)snprintf(port, sizeof port, "%u", d->ports[id]);
+    if (socket_resolve(host, port, true, &at, 1, &count) != ST_OK)
+        return dev_fail("--listen %s: this machine cannot use the address", host);
+    int fd = d->reservations[id] =
+        socket(at.storage.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd >= 0 && at.storage.ss_family == AF_INET6)
+        (void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
+    if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
+        bind(fd, (const struct sockaddr *)&at.storage, at.size) == 0) {
+        d->ports[id] = socket_port(fd);
+        return true;
+    }
+    if (errno != EADDRINUSE)
+        return dev_fail("cannot listen on port %s of %s for %s: %s", port, host, name,
+                        strerror(errno));
+    return dev_fail(
+        "port %s on %s is in use: stop the program that uses it, or choose other "
+        "ports with --port %s=PORT or --base-port PORT (0 selects free ports)",
+        port, host, name);
+}
+
+/* Reserves the fixed ports first, so that the kernel cannot select one of them as a free port. */
+static bool
+reserve_ports(struct dev *d)
+{
+    for (size_t id = 0; id < DEV_PORT_COUNT; id++)
+        if (d->ports[id] != 0 && !reserve_port(d, id))
+            return false;
+    for (size_t id = 0; id < DEV_PORT_COUNT; id++)
+        if (d->ports[id] == 0 && !reserve_port(d, id))
+            return false;
+    return true;
+}
+
+/* --- files --- */
+
+static const char *
+path_of(const struct dev *d, const char *name, char ret_path[DEV_PATH_BYTES])
+{
+    (void)snprintf(ret_path, DEV_PATH_BYTES, "%s/%s", d->dir, name);
+    return ret_path;
+}
+
+static bool
+has_file(const struct dev *d, const char *name)
+{
+    return faccessat(d->dir_fd, name, F_OK, 0) == 0;
+}
+
+/* Atomically creates or replaces a file in the directory. */
+static bool
+write_file(const struct dev *d, const char *name, const char *text, mode_t mode)
+{
+    char path[DEV_PATH_BYTES];
+    (void)unlink(path_of(d, "new", path));
+    return (file_create(path, slice_from_text(text)) == ST_OK &&
+            chmod(path, mode) == 0 && renameat(AT_FDCWD, path, d->dir_fd, name) == 0) ||
+           dev_fail("cannot write %s/%s: %s", d->dir, name, strerror(errno));
+}
+
+/* Returns true if the directory is empty. The root of a new volume counts as empty. */
+static bool
+is_empty(const char *path)
+{
+    DIR *dir = opendir(path);
+    const struct dirent *entry;
+    bool has_entry = dir == NULL;
+    while (!has_entry && (entry = readdir(dir)) != NULL)
+        has_entry = strcmp(entry->d_name, ".") != 0 &&
+                    strcmp(entry->d_name, "..") != 0 &&
+                    strcmp(entry->d_name, "lost+found") != 0;
+    if (dir != NULL)
+        (void)closedir(dir);
+    return !has_entry;
+}
+
+static bool
+create_dir(struct dev *d)
+{
+    char path[PATH_MAX];
+    const char *tmp = getenv("TMPDIR");
+    if (d->dir_option != NULL)
+        return ((mkdir(d->dir_option, 0700) == 0 || errno == EEXIST) &&
+                realpath(d->dir_option, d->dir) != NULL) ||
+               dev_fail("--dir %s: %s", d->dir_option, strerror(errno));
+    if (tmp == NULL || tmp[0] != '/')
+        tmp = "/tmp";
+    (void)snprintf(path, sizeof path, "%s/holdfast-dev-XXXXXX", tmp);
+    if (mkdtemp(path) == NULL)
+        return dev_fail("cannot create a directory in %s: %s: set TMPDIR or use --dir",
+                        tmp, strerror(errno));
+    memcpy(d->dir, path, sizeof d->dir);
+    return true;
+}
+
+/* Creates and locks the directory. A directory with unrelated files is rejected, because --dev
+ * replaces certificates at every start. */
+static bool
+open_dir(struct dev *d)
+{
+    char path[DEV_PATH_BYTES];
+    if (!create_dir(d))
+        return false;
+    d->dir_fd = open(d->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (d->dir_fd < 0)
+        return dev_fail("%s: %s", d->dir, strerror(errno));
+    if (flock(d->dir_fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
+        return dev_fail("%s: another holdfastd uses this directory: stop it, or choose "
+                        "another --dir",
+                        d->dir);
+    if (has_file(d, MARKER))
+        return true;
+    if (!is_empty(d->dir))
+        return dev_fail("%s: the directory contains files that --dev did not create: "
+                        "choose a new or empty --dir",
+                        d->dir);
+    return file_create(path_of(d, MARKER, path), slice_from_text("")) == ST_OK ||
+           dev_fail("cannot write %s: %s", path, strerror(errno));
+}
+
+/* Creates the files NAME.key and NAME.pem. ca is NULL for the certificate of the CA itself. */
+static bool
+write_certificate(const struct dev *d,
+                  const char *name,
+                  const struct cert_request *request,
+                  const struct cert_pair *ca)
+{
+    char reason[CERT_REASON_MAX];
+    char key_file[32];
+    char cert_file[32];
+    struct cert_pair pair = {0};
+    if (cert_make(request, ca != NULL ? ca->cert_pem : NULL,
+                  ca != NULL ? ca->key_pem : NULL, reason, &pair) != ST_OK)
+        return dev_fail("cannot create %s/%s.pem: %s", d->dir, name, reason);
+    (void)snprintf(key_file, sizeof key_file, "%s.key", name);
+    (void)snprintf(cert_file, sizeof cert_file, "%s.pem", name);
+    bool is_written = write_file(d, key_file, pair.key_pem, 0600) &&
+                      write_file(d, cert_file, pair.cert_pem, 0644);
+    cert_pair_fini(&pair);
+    return is_written;
+}
+
+/* Creates the CA once, so that clients can keep trusting it. The other certificates are created at
+ * every start, which renews them and applies a changed --host. */
+static bool
+write_certificates(const struct dev *d)
+{
+    const struct cert_request authority = {.kind = CERT_CA,
+                                           .common = "Holdfast development CA"};
+    const struct cert_request node = {.kind = CERT_NODE, .node_id = 1};
+    const struct cert_request server = {
+        .kind = CERT_SERVER,
+        .common = "holdfast-dev",
+        .names = {"localhost", "*.q.localhost", LOOPBACK, "::1", dev_host(d)},
+        .name_count = strcmp(dev_host(d), LOOPBACK) == 0 ? 4 : 5};
+    char reason[CERT_REASON_MAX];
+    char path[DEV_PATH_BYTES];
+    struct cert_pair ca = {0};
+    if (!has_file(d, "ca.pem") && !write_certificate(d, "ca", &authority, NULL))
+        return false;
+    bool is_done =
+        (cert_read_file(path_of(d, "ca.pem", path), reason, &ca.cert_pem) == ST_OK &&
+         cert_read_file(path_of(d, "ca.key", path), reason, &ca.key_pem) == ST_OK) ||
+        dev_fail("%s: delete ca.pem to create a new CA", reason);
+    is_done = is_done && write_certificate(d, "server", &server, &ca) &&
+              write_certificate(d, "cluster", &node, &ca);
+    cert_pair_fini(&ca);
+    return is_done;
+}
+
+static bool
+set_key(struct dev *d, const char *origin, const char *text)
+{
+    struct slice id, secret;
+    if (!config_parse_access_key(text, &id, &secret))
+        return dev_fail("%s: expected ID:SECRET, each with 1 to 64 characters from "
+                        "A-Z, a-z, 0-9, '-' and '_'",
+                        origin);
+    (void)snprintf(d->key, sizeof d->key, "%s", text);
+    return true;
+}
+
+/* Sets d->key from the command line or the environment, if either has a key. */
+static bool
+take_chosen_key(struct dev *d)
+{
+    static const char variable[] = "HOLDFAST_INITIAL_ADMIN_KEY";
+    const char *text = getenv(variable);
+    if (d->key_option != NULL)
+        return set_key(d, "--key", d->key_option);
+    return text == NULL || text[0] == '\0' || set_key(d, variable, text);
+}
+
+/* Saves the chosen key or a random key for a new data directory. For an existing data directory,
+ * reads the saved key unless the user has chosen one. */
+static bool
+complete_key(struct dev *d, bool is_new)
+{
+    char path[DEV_PATH_BYTES];
+    char reason[CERT_REASON_MAX];
+    char line[sizeof d->key + 1];
+    char *text = NULL;
+    if (d->key[0] == '\0' && has_file(d, "access-key")) {
+        if (cert_read_file(path_of(d, "access-key", path), reason, &text) != ST_OK)
+            return dev_fail("%s", reason);
+        text[strcspn(text, "\r\n")] = '\0';
+        bool is_valid = set_key(d, path, text);
+        mem_free_secret(text);
+        return is_valid;
+    }
+    if (d->key[0] == '\0') {
+        char secret[AUTH_PASSWORD_BYTES];
+        auth_make_password(secret);
+        (void)snprintf(d->key, sizeof d->key, "dev:%s", secret);
+    }
+    (void)snprintf(line, sizeof line, "%s\n", d->key);
+    return !is_new || write_file(d, "access-key", line, 0600);
+}
+
+/* --- configuration --- */
+
+struct values {
+    struct config_value items[VALUES_MAX];
+    char *copies[VALUES_MAX];
+    size_t count;
+};
+
+static void
+add(struct values *v, const char *key, const char *value)
+{
+    v->copies[v->count] = config_copy_text(value);
+    v->items[v->count] = (struct config_value){key, v->copies[v->count]};
+    v->count++;
+}
+
+/* Builds d->config. These values take precedence over the environment, because a container image
+ * can have variables with the addresses and files of a production node. */
+static bool
+build_config(struct dev *d)
+{
+    static const struct config_value files[] = {{"data-dir", "data"},
+                                                {"tls-cert", "server.pem"},
+                                                {"tls-key", "server.key"},
+                                                {"cluster-ca", "ca.pem"},
+                                                {"cluster-cert", "cluster.pem"},
+                                                {"cluster-key", "cluster.key"}};
+    struct values v = {.count = 0};
+    char text[DEV_PATH_BYTES];
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
+        add(&v, files[i].key, path_of(d, files[i].value, text));
+    /* The path of a Unix socket is limited to about 100 bytes. /proc offers a short alias. */
+    if (strlen(path_of(d, "control.sock", text)) >=
+        sizeof((struct sockaddr_un *)NULL)->sun_path)
+        (void)snprintf(text, sizeof text, "/proc/%d/fd/%d/control.sock", (int)getpid(),
+                       d->dir_fd);
+    add(&v, "control-socket", text);
+    for (size_t id = 0; id < DEV_PORT_COUNT; id++) {
+        dev_format_address(address_of(d, id), d->ports[id], text, sizeof text);
+        add(&v, DEV_PORTS[id].key, text);
+    }
+    (void)snprintf(text, sizeof text, "1=" LOOPBACK ":%u", d->ports[DEV_CLUSTER]);
+    add(&v, "initial-cluster", text);
+    add(&v, "node-id", "1");
+    add(&v, "cluster-token", "holdfast-dev");
+    add(&v, "initial-admin-key", d->key);
+    add(&v, "queue-domain", "q.localhost");
+    add(&v, "allow-plaintext", d->listen_option != NULL ? "yes" : "no");
+    const char *level = getenv("HOLDFAST_LOG_LEVEL");
+    if (level == NULL || level[0] == '\0')
+        add(&v, "log-level", "warn");
+    bool is_built = config_build("--dev", v.items, v.count, text, sizeof text,
+                                 &d->config) == ST_OK ||
+                    dev_fail("%s", text);
+    for (size_t i = 0; i < v.count; i++)
+        mem_free_secret(v.copies[i]);
+    return is_built;
+}
+
+bool
+dev_setup(struct dev *d)
+{
+    char path[DEV_PATH_BYTES];
+    uint8_t cluster_id[DISK_CLUSTER_ID_BYTES];
+    struct disk_error error;
+    d->dir_fd = -1;
+    for (size_t id = 0; id < DEV_PORT_COUNT; id++)
+        d->reservations[id] = -1;
+    if (!take_chosen_key(d) || !reserve_ports(d) || !open_dir(d))
+        return false;
+    bool is_new = disk_check_unused(path_of(d, "data", path), &error) == ST_OK;
+    if (!write_certificates(d) || !complete_key(d, is_new) || !build_config(d))
+        return false;
+    config_cluster_id(d->config, cluster_id);
+    return !is_new ||
+           disk_init(path, 1, cluster_id, &d->config->initial_cluster, &error) ==
+               ST_OK ||
+           dev_fail("%s", error.text);
+}
+
+static int
+remove_cb(const char *path, const struct stat *status, int type, struct FTW *walk)
+{
+    (void)status, (void)type, (void)walk;
+    return remove(path);
+}
+
+void
+dev_remove_setup(struct dev *d)
+{
+    for (size_t id = 0; id < DEV_PORT_COUNT; id++)
+        if (d->reservations[id] >= 0)
+            (void)close(d->reservations[id]);
+    if (d->dir_option == NULL && d->dir[0] != '\0' &&
+        nftw(d->dir, remove_cb, 8, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) != 0)
+        (void)dev_fail("cannot remove %s: %s", d->dir, strerror(errno));
+    if (d->dir_fd >= 0)
+        (void)close(d->dir_fd);
+    config_free(d->config);
+}
