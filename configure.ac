@@ -5,7 +5,7 @@ AC_PREREQ([2.69])
 AC_INIT([holdfast], [0.1.0])
 AC_CONFIG_SRCDIR([Makefile.am])
 AC_CONFIG_AUX_DIR([build-aux])
-AM_INIT_AUTOMAKE([1.16 foreign subdir-objects dist-xz no-dist-gzip -Wall -Wno-portability])
+AM_INIT_AUTOMAKE([1.16 foreign subdir-objects no-dist -Wall -Wno-portability])
 AM_SILENT_RULES([yes])
 
 # Set the default CFLAGS before AC_PROG_CC, which would otherwise choose its own.
@@ -22,7 +22,9 @@ AS_IF([test -z "$PKG_CONFIG"], [AC_MSG_ERROR([pkg-config was not found: run depl
 # --- options -----------------------------------------------------------------------------------
 
 AC_ARG_WITH([raft],
-  [AS_HELP_STRING([--with-raft=PREFIX], [where deploy/build-raft put the Raft library (required)])])
+  [AS_HELP_STRING([--with-raft=PREFIX], [use the Raft library that deploy/build-raft has built in PREFIX])])
+AC_ARG_WITH([raft-source],
+  [AS_HELP_STRING([--with-raft-source=FILE], [build the Raft library from its source tarball, without a network])])
 AC_ARG_ENABLE([sanitizers],
   [AS_HELP_STRING([--enable-sanitizers=LIST], [build with -fsanitize=LIST (address,undefined or thread)])])
 AC_ARG_ENABLE([werror],
@@ -112,8 +114,15 @@ CHECK_LIBS="-Wl,--wrap=_mark_point $CHECK_LIBS"
 
 # The Raft library is used only from the given prefix. Its include directory precedes the system directories so that
 # the distribution's older raft.h is not used. The version is also checked.
+AS_IF([test -n "$with_raft_source" && test "x$with_raft_source" != xno],
+  [AS_IF([test -n "$with_raft"], [AC_MSG_ERROR([use either --with-raft or --with-raft-source, not both])])
+   AC_MSG_NOTICE([building the Raft library from $with_raft_source])
+   # XDG_CACHE_HOME keeps the library inside the build directory.
+   with_raft=$(CC=$CC XDG_CACHE_HOME=$PWD/.cache "$srcdir/deploy/build-raft" --tarball "$with_raft_source") ||
+     AC_MSG_ERROR([cannot build the Raft library from $with_raft_source])])
 AS_IF([test -z "$with_raft" || test "x$with_raft" = xyes || test "x$with_raft" = xno],
-  [AC_MSG_ERROR([say where the Raft library is: --with-raft="\$(deploy/build-raft)" (deploy/build does it)])])
+  [AC_MSG_ERROR([the Raft library is required: pass --with-raft="\$($srcdir/deploy/build-raft)" to download it,
+or --with-raft-source=FILE to build it from a local tarball])])
 AC_MSG_CHECKING([for raft 0.22.1 in $with_raft])
 AS_IF([test -f "$with_raft/include/raft.h" && test -f "$with_raft/lib/libraft.a"], [],
   [AC_MSG_RESULT([no])
