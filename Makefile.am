@@ -15,7 +15,6 @@ sbin_PROGRAMS =
 noinst_LIBRARIES =
 check_PROGRAMS =
 check_LIBRARIES =
-EXTRA_DIST =
 CLEANFILES =
 
 # Each variable lists a directory's library followed by all of its dependencies, in link order. A library depends only
@@ -107,21 +106,11 @@ test-programs: $(check_PROGRAMS)
 list-test-programs:
 	@printf '%s\n' $(check_PROGRAMS)
 
-EXTRA_DIST += .ci .clang-format .gitattributes CHANGELOG.md LICENSE README.md deploy docs man src/net/README.md tests
-EXTRA_DIST += src/client/go src/client/js src/client/python
-
 # Checks every file for warnings without building it. Use this with a second compiler: `make warnings CC=clang`.
 .PHONY: warnings
 warnings:
 	@$(MAKE) -s -k -j"$$(nproc)" -f $(srcdir)/tests/warnings.mk srcdir=$(srcdir) \
 	    CHECK='$(CC) $(DEFS) $(DEFAULT_INCLUDES) $(AM_CPPFLAGS) $(CPPFLAGS) $(AM_CFLAGS) $(CFLAGS)'
-
-# EXTRA_DIST copies entire directories, so remove the build products and installed packages that they contain.
-dist-hook:
-	find $(distdir) \( -name .deps -o -name .dirstamp -o -name node_modules -o -name __pycache__ \) -prune -exec rm -rf {} +
-	find $(distdir) \( -name '*.o' -o -name '*.pyc' -o -name package-lock.json \) -exec rm -f {} +
-	cd $(distdir) && rm -f $(check_PROGRAMS) $(MUTANTS) $(REPLICA_MUTANTS)
-	$(srcdir)/deploy/version --commit >$(distdir)/deploy/commit
 
 # Installs every manual page in man/.
 install-data-local:
@@ -136,7 +125,3 @@ uninstall-local:
 	@for page in $(srcdir)/man/*.[1-9]; do \
 	    rm -f "$(DESTDIR)$(mandir)/man$${page##*.}/$${page##*/}"; \
 	done
-
-# `make distcheck` builds with the Raft library of this build and also installs the systemd units.
-AM_DISTCHECK_CONFIGURE_FLAGS = --with-raft='$(RAFT_LIBS:/lib/libraft.a=)' \
-	--with-systemdsystemunitdir=$$dc_install_base/lib/systemd/system

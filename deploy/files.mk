@@ -1,5 +1,11 @@
-# The files that `make install` installs besides the programs: shell completions and examples. If configure was given a
-# systemd unit directory, it also installs the unit and the files that create its user and data directory.
+# The files that `make install` installs besides the compiled programs: holdfast-rolling, shell completions and examples.
+# If configure was given a systemd unit directory, it also installs the unit and the files that create its user and data
+# directory.
+bin_SCRIPTS = scripts/holdfast-rolling
+CLEANFILES += $(bin_SCRIPTS)
+scripts/holdfast-rolling: $(srcdir)/deploy/rolling
+	$(AM_V_GEN)$(MKDIR_P) scripts && cp $(srcdir)/deploy/rolling $@
+
 bashcompletiondir = $(datadir)/bash-completion/completions
 bashcompletion_DATA = deploy/completion/holdfastctl
 zshcompletiondir = $(datadir)/zsh/site-functions

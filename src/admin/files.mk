@@ -16,7 +16,6 @@ src_admin_libadmin_a_SOURCES = \
 nodist_src_admin_libadmin_a_SOURCES = src/admin/embedded.c
 
 embedded_files = src/admin/openapi_shared.json $(console_files)
-EXTRA_DIST += src/admin/embed $(embedded_files)
 CLEANFILES += src/admin/embedded.c
 
 src/admin/embedded.c: src/admin/embed $(embedded_files) src/console/files.mk

@@ -64,5 +64,3 @@ install-library: install-includeHEADERS install-libLIBRARIES install-pkgconfigDA
 	$(INSTALL_DATA) $(srcdir)/man/libholdfast.3 "$(DESTDIR)$(mandir)/man3/"
 
 CLEANFILES += $(sharedexec_DATA) $(pkgconfig_DATA)
-EXTRA_DIST += src/client/README.md src/client/holdfast.pc.in \
-	src/client/examples/outbox.c src/client/examples/web.c src/client/examples/worker.c

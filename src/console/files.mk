@@ -39,4 +39,3 @@ console_files = \
 	src/console/topics.js \
 	src/console/uplot/uPlot.esm.js \
 	src/console/uplot/uPlot.min.css
-EXTRA_DIST += src/console/README.md src/console/uplot/LICENSE

@@ -1,7 +1,9 @@
-// Tests the scripts in deploy/: the version string, the checks of a rolling upgrade, and the warnings of local-cluster.
+// Tests the scripts in deploy/: the version string, the project's names, the sources of the Raft library, the
+// dependencies on other systems, the checks of a rolling upgrade, and the warnings of local-cluster.
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { execFile, spawnSync } from "node:child_process";
+import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -23,7 +25,7 @@ const run = (command, args, options) => spawnSync(command, args, { encoding: "ut
 test("the version names the commit and marks local changes, also in a source archive without git", () => {
   const tree = join(workDir, "tree");
   mkdirSync(join(tree, "deploy"), { recursive: true });
-  for (const file of ["configure.ac", "deploy/version", ".gitattributes"]) copyFileSync(join(root, file), join(tree, file));
+  for (const file of ["deploy/project.conf", "deploy/version", ".gitattributes"]) copyFileSync(join(root, file), join(tree, file));
   writeFileSync(join(tree, "deploy/commit"), "$Format:%ct %h$\n"); // This is the file's content in git.
   const version = (at = tree) => run(join(at, "deploy/version"), []).stdout.trim();
   const git = (...args) => {
@@ -48,6 +50,88 @@ test("the version names the commit and marks local changes, also in a source arc
   assert.equal(version(archive), committed, "of an archive without git");
   writeFileSync(join(tree, "deploy/commit"), "changed\n");
   assert.equal(version(), `${committed}+`);
+});
+
+/** Creates a directory of shell scripts from {name: body}, and returns a PATH in which they replace the real programs. */
+function pathWith(scripts) {
+  const directory = mkdtempSync(join(workDir, "bin-"));
+  for (const [name, body] of Object.entries(scripts)) writeFileSync(join(directory, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
+  return `${directory}:${process.env.PATH}`;
+}
+
+test("sync-project copies a new version, URL and module path, and --check reports stale copies", () => {
+  const tree = join(workDir, "project");
+  for (const path of ["configure.ac", "deploy", "src/client", "tests/style/common.py"]) cpSync(join(root, path), join(tree, path), { recursive: true });
+  const sync = (...args) => run(join(tree, "deploy/sync-project"), args);
+  const text = (path) => readFileSync(join(tree, path), "utf8");
+  const [, oldModule] = text("src/client/go/go.mod").match(/^module (\S+)/);
+  // In the second round, the previous URL is a prefix of the previous module path.
+  for (const [version, url, module] of [["7.8.9", "https://a.test/hf", "a.test/hf/src/client/go"], ["7.9.0", "https://b.test", "c.test/go"]]) {
+    writeFileSync(join(tree, "deploy/project.conf"), `${text("deploy/project.conf")}version=${version} url=${url} go_module=${module}\n`);
+    const stale = sync("--check");
+    assert.equal(stale.status, 1);
+    assert.match(stale.stdout, /^configure.ac: differs .* Run deploy\/sync-project/m);
+    assert.equal(sync().status, 0);
+    assert.equal(sync("--check").status, 0);
+    const manifest = JSON.parse(text("src/client/js/package.json"));
+    assert.deepEqual([manifest.version, manifest.homepage], [version, url]);
+    assert.ok(text("src/client/go/otelholdfast/go.mod").includes(`\t${module} v${version} `));
+    assert.ok(text("src/client/go/examples/worker/main.go").includes(`\t"${module}"\n`));
+    assert.equal(run("grep", ["-rlF", oldModule, join(tree, "src")]).stdout, "");
+  }
+});
+
+test("build-raft falls back to the upstream URL, and accepts only a pinned checksum", async (t) => {
+  const script = join(root, "deploy/build-raft");
+  const cached = run(script, ["--download-only"]);
+  assert.equal(cached.status, 0, cached.stderr);
+  const tarball = readFileSync(cached.stdout.trim());
+  const server = createServer((request, response) => {
+    if (request.url === "/moved") response.writeHead(302, { location: "/good" }).end();
+    else if (request.url === "/good") response.end(tarball);
+    else if (request.url === "/short") response.end(tarball.subarray(0, -1));
+    else response.writeHead(404).end();
+  });
+  await new Promise((done) => server.listen(0, "127.0.0.1", done));
+  t.after(() => server.close());
+  const cache = join(workDir, "cache");
+  const env = { PATH: pathWith({ "apt-get": "exit 100" }), XDG_CACHE_HOME: cache };
+  const download = (path, ...args) => new Promise((done) => execFile(script, ["--download-only", ...args],
+    { env: { ...env, HOLDFAST_RAFT_URL: `http://127.0.0.1:${server.address().port}${path}` } },
+    (error, stdout, stderr) => done({ status: error?.code ?? 0, stdout, stderr })));
+
+  for (const [args, message] of [
+    [["/missing"], /cannot download .*HOLDFAST_RAFT_TARBALL/],
+    [["/short"], /does not have the pinned SHA-256/],
+    [["/good", "--tarball", script], /build-raft does not have the pinned SHA-256/],
+    [["/good", "--tarball", join(workDir, "absent")], /cannot read the file/],
+  ]) {
+    const failure = await download(...args);
+    assert.equal(failure.status, 1);
+    assert.match(failure.stderr, message);
+    assert.deepEqual(readdirSync(join(cache, "holdfast")), []);
+  }
+  assert.equal((await download("/missing", "--tarball", cached.stdout.trim())).stdout, cached.stdout);
+  const fetched = await download("/moved");
+  assert.equal(fetched.status, 0, fetched.stderr);
+  assert.ok(readFileSync(fetched.stdout.trim()).equals(tarball));
+  assert.equal((await download("/missing")).stdout, fetched.stdout, "the second run uses the cache");
+});
+
+test("install-deps names the missing packages of each distribution", () => {
+  const missing = (release, scripts, purpose = "build") => {
+    writeFileSync(join(workDir, "os-release"), release);
+    return run(join(root, "deploy/install-deps"), ["--check", purpose], { env: { PATH: pathWith(scripts), HOLDFAST_OS_RELEASE: join(workDir, "os-release") } });
+  };
+  const withoutYajl = { "pkg-config": 'test "$2" != yajl' };
+  assert.match(missing('ID="rocky"\nID_LIKE="rhel centos fedora"\n', withoutYajl).stderr, /dnf install yajl-devel\n$/);
+  assert.match(missing('ID="opensuse-leap"\nID_LIKE="suse opensuse"\n', withoutYajl).stderr, /zypper install libyajl-devel\n$/);
+  assert.match(missing("ID=gentoo\n", withoutYajl).stderr, /development files: yajl\n$/);
+  assert.equal(missing("ID=arch\n", withoutYajl).status, 1);
+  assert.equal(missing("ID=arch\n", { "pkg-config": "true" }).status, 0);
+  const nothingInstalled = { "dpkg-query": "false" };
+  assert.match(missing("ID=debian\n", nothingInstalled, "test").stderr, /missing: gcc .* chromium/);
+  assert.match(missing("ID=ubuntu\nID_LIKE=debian\n", nothingInstalled, "test").stderr, /missing: gcc (?!.*chromium)/);
 });
 
 test("both programs and the nodes report the same version", async () => {

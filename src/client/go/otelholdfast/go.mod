@@ -6,7 +6,7 @@ require (
 	go.opentelemetry.io/otel v1.29.0
 	go.opentelemetry.io/otel/sdk v1.29.0
 	go.opentelemetry.io/otel/trace v1.29.0
-	holdfast.example/holdfast v0.0.0
+	holdfast.example/holdfast v0.1.0 // the client library
 )
 
 require (
