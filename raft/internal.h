@@ -9,6 +9,7 @@
  *   rlog_elect.c          timeouts and the fast election
  *   rlog_disk_health.c    full and slow disks, and the choice of a better leader
  *   rlog_recovery.c       the recovering state, and the leader's handling of it
+ *   rlog_bootstrap.c      the first start, and the return of a node that lost its disk
  *   rlog_snapshot.c       local and incoming snapshots
  *   rlog_snapshot_send.c  outgoing snapshots
  *
@@ -21,6 +22,7 @@
 #define HF_RAFT_INTERNAL_H
 
 #include "base/limits.h"
+#include "raft/bootstrap.h"
 #include "raft/entries.h"
 #include "raft/members.h"
 #include "raft/rlog_disk.h"
@@ -61,6 +63,9 @@ _Static_assert(RAFT_VERSION_NUMBER == 2201,
 /* The minimum interval between two RAFT_TIMEOUT events. It keeps an overdue timer of
  * the Raft library from firing continuously (rule G8 in docs/internals/raft.md). */
 #define RLOG_TIMEOUT_PAUSE_MS 5
+/* A frame is rejected if its term exceeds this node's term by more than this. No real
+ * cluster gets so far ahead, and the limit prevents the term from overflowing. */
+#define RLOG_TERM_AHEAD_MAX   (UINT64_C(1) << 32)
 
 /* A snapshot that is being sent to a peer. */
 struct rlog_outgoing {
@@ -237,6 +242,7 @@ struct rlog {
     bool is_reported_full; /* The value from rlog_report_full(). */
     struct rlog_peer peers[RLOG_PEERS_MAX];
     struct rlog_recovery recovery;
+    struct rlog_bootstrap *bootstrap; /* NULL unless the node started blank. */
     struct rlog_fast_election fast;
     enum rlog_transfer transfer;
     uint64_t transfer_target;

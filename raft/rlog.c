@@ -213,14 +213,14 @@ load_found(struct rlog *r)
 /* Returns true if the log that was found on disk meets the Raft library's assumptions.
  * An empty log with a nonzero term is valid. It occurs after a corrupt log was
  * quarantined, and on a new member that has learned the term but received no entries
- * yet. */
+ * yet. A rejoining node with the term 0 is blank (raft/bootstrap.h). */
 static bool
-found_is_sane(const struct rlog_found *f, bool is_rejoining)
+found_is_sane(const struct rlog_found *f, const struct rlog_options *o)
 {
     uint64_t last = f->first_index + f->count - 1;
     if (f->first_index == 0 || f->count > UINT32_MAX)
         return false;
-    if (is_rejoining && f->term == 0)
+    if (o->is_rejoining && f->term == 0 && o->initial_members == NULL)
         return false;
     if (f->snapshot.index == 0)
         return f->first_index == 1 &&
@@ -237,8 +237,10 @@ open_log(struct rlog *r)
     uint64_t term = found->term;
     uint64_t vote = found->vote;
     load_found(r);
-    if ((r->options.is_crashed || r->options.is_rejoining) && found->term > 0)
+    if (r->options.is_rejoining || (r->options.is_crashed && term > 0))
         rlog_recovery_begin(r);
+    if (r->options.is_rejoining && term == 0)
+        rlog_bootstrap_begin(r);
     if (!rlog_raise_term(r, &term, &vote))
         return;
     if (r->snapshot.index != 0) {
@@ -262,7 +264,7 @@ rlog_open(const struct rlog_options *options,
 {
     assert(options->id != 0 && options->election_ms > 0 && options->heartbeat_ms > 0);
     assert(options->heartbeat_ms < options->election_ms);
-    if (!found_is_sane(&disk->found, options->is_rejoining))
+    if (!found_is_sane(&disk->found, options))
         return ST_CORRUPT;
     struct rlog *r = mem_calloc(1, sizeof *r);
     r->options = *options;
@@ -309,6 +311,7 @@ rlog_close(struct rlog *r)
         raft_close(&r->raft, NULL);
     rlog_entries_fini(&r->log);
     bytes_fini(&r->header);
+    mem_free(r->bootstrap);
     mem_free(r->in_entries);
     mem_free(r->raft_entries);
     mem_free(r->send_entries);
@@ -324,6 +327,7 @@ rlog_tick(struct rlog *r, uint64_t now_ms)
     rlog_tick_sync(r);
     rlog_tick_election(r);
     rlog_tick_recovery(r);
+    rlog_tick_bootstrap(r);
     rlog_tick_offers(r);
     rlog_settle(r);
 }

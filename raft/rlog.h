@@ -126,6 +126,10 @@ struct rlog_options {
      * docs/internals/raft.md). Its log may be empty although its stored term is not
      * 0. */
     bool is_rejoining;
+    /* The members of a new cluster. rlog_open() reads them only if is_rejoining is set
+     * and the stored term is 0, which marks a blank node (raft/bootstrap.h). May be NULL
+     * if the node is never blank. */
+    const struct rlog_members *initial_members;
 };
 
 /* Opens the log from the term, vote, snapshot and entries in disk->found

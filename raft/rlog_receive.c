@@ -6,10 +6,6 @@
 #include <assert.h>
 #include <string.h>
 
-/* A frame is rejected if its term exceeds this node's term by more than this. No real
- * cluster gets so far ahead, and the limit prevents the term from overflowing. */
-#define TERM_AHEAD_MAX (UINT64_C(1) << 32)
-
 static const char peer_address[] = "peer";
 static const char snapshot_conflict[] =
     "the local snapshot conflicts with the leader's log";
@@ -17,7 +13,7 @@ static const char snapshot_conflict[] =
 static bool
 term_is_sane(const struct rlog *r, uint64_t term)
 {
-    return term <= raft_current_term(&r->raft) + TERM_AHEAD_MAX;
+    return term <= raft_current_term(&r->raft) + RLOG_TERM_AHEAD_MAX;
 }
 
 static void
@@ -409,6 +405,10 @@ static enum status
 receive(struct rlog *r, uint64_t peer, enum rlog_frame_kind kind, struct blob *frame)
 {
     struct slice body = blob_slice(frame);
+    /* A blank node has forgotten its term, so it cannot recognize a deposed leader (rule
+     * BLANK in docs/internals/raft.md). */
+    if (rlog_is_blank(r) && kind != RLOG_FRAME_HISTORY)
+        return ST_OK;
     switch (kind) {
     case RLOG_FRAME_APPEND:
         return receive_append(r, peer, frame);
@@ -428,6 +428,8 @@ receive(struct rlog *r, uint64_t peer, enum rlog_frame_kind kind, struct blob *f
         return receive_chunk(r, peer, frame);
     case RLOG_FRAME_SNAPSHOT_ACK:
         return receive_snapshot_ack(r, peer, body);
+    case RLOG_FRAME_HISTORY:
+        return rlog_receive_history(r, peer, body);
     }
     return ST_INVALID; /* The frame kind is unknown to this version. */
 }

@@ -23,6 +23,7 @@
 #define VERSION_APPEND_RESULT 2
 #define VERSION_TIMEOUT_NOW   0
 #define VERSION_POSITION      1
+#define VERSION_HISTORY       1
 #define VERSION_SNAPSHOT      1
 
 static void
@@ -329,6 +330,35 @@ rlog_wire_get_position(struct slice body, struct rlog_position *p)
     p->last_term = read_number(&r);
     p->last_index = read_number(&r);
     return reader_done(&r) ? ST_OK : ST_INVALID;
+}
+
+void
+rlog_wire_put_history(struct bytes *out, const struct rlog_history *h)
+{
+    bytes_put_u8(out, VERSION_HISTORY);
+    put_zeros(out, 7);
+    bytes_put_u64(out, h->term);
+    bytes_put_u64(out, h->last_term);
+    bytes_put_u64(out, h->last_index);
+    if (h->members.count > 0)
+        rlog_members_encode(&h->members, out);
+}
+
+enum status
+rlog_wire_get_history(struct slice body, struct rlog_history *h)
+{
+    struct reader r = reader_of(body);
+    memset(h, 0, sizeof *h);
+    read_version(&r, VERSION_HISTORY);
+    read_zeros(&r, 7);
+    h->term = read_number(&r);
+    h->last_term = read_number(&r);
+    h->last_index = read_number(&r);
+    if (r.bad || h->last_term > h->term || (h->last_term == 0) != (h->last_index == 0))
+        return ST_INVALID;
+    if (reader_left(&r) == 0)
+        return h->last_index == 0 ? ST_OK : ST_INVALID;
+    return rlog_members_decode(read_slice(&r, reader_left(&r)), &h->members);
 }
 
 /* ---- Snapshots. Snapshot files use the same metadata encoding. ---- */

@@ -31,6 +31,9 @@ enum rlog_frame_kind {
     /* A follower's reply to a snapshot offer or chunk. It reports how much the follower
      * has received, or ends the transfer. */
     RLOG_FRAME_SNAPSHOT_ACK = 9,
+    /* The sender's term, last entry and member list. A node without data sends its own to
+     * request those of its peers (raft/bootstrap.h). */
+    RLOG_FRAME_HISTORY = 10,
 };
 
 #define RLOG_WIRE_ENTRIES_MAX 1024 /* The maximum number of entries in a frame. */
@@ -48,6 +51,15 @@ struct rlog_position {
     uint64_t last_index;
     bool is_recovering;
     bool is_reply;
+};
+
+struct rlog_history {
+    uint64_t term; /* The sender's current term, or 0 if the sender is blank. */
+    uint64_t last_term;
+    uint64_t last_index;
+    /* The newest member list in the sender's log, whose count is 0 if the log is empty. A
+     * blank node sends the initial members. */
+    struct rlog_members members;
 };
 
 struct rlog_chunk {
@@ -105,6 +117,9 @@ void rlog_wire_put_timeout_now(struct bytes *out, const struct raft_timeout_now 
  * entry. */
 void rlog_wire_put_position(struct bytes *out, const struct rlog_position *p);
 
+/* Encodes the sender's term, last entry and member list. */
+void rlog_wire_put_history(struct bytes *out, const struct rlog_history *h);
+
 /* Encodes a leader's offer to send a snapshot. `term` is the leader's current term. */
 void rlog_wire_put_offer(struct bytes *out,
                          uint64_t term,
@@ -145,6 +160,9 @@ enum status rlog_wire_get_timeout_now(struct slice body,
 /* Decodes a position report, which contains the term and index of the sender's last
  * entry. */
 enum status rlog_wire_get_position(struct slice body, struct rlog_position *p) MUST_USE;
+
+/* Decodes the sender's term, last entry and member list. */
+enum status rlog_wire_get_history(struct slice body, struct rlog_history *h) MUST_USE;
 
 /* Decodes a snapshot offer and the leader's term. */
 enum status rlog_wire_get_offer(struct slice body,

@@ -165,6 +165,16 @@ disk_check_unused(const char *dir, struct disk_error *ret_error)
     return st;
 }
 
+static enum status
+mark_initialising(const char *dir, int dir_fd, struct disk_error *e)
+{
+    int fd = openat(dir_fd, "initialising", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    enum status st = fd < 0 || fsync(dir_fd) != 0 ? fail(dir, e) : ST_OK;
+    if (fd >= 0)
+        close(fd);
+    return st;
+}
+
 enum status
 disk_begin_directory(const char *dir, int *ret_dir_fd, struct disk_error *e)
 {
@@ -174,13 +184,8 @@ disk_begin_directory(const char *dir, int *ret_dir_fd, struct disk_error *e)
     if (dir_fd < 0)
         return fail(dir, e);
     enum status st = check_empty(dir, dir_fd, e);
-    if (st == ST_OK) {
-        int fd = openat(dir_fd, "initialising", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-        if (fd < 0 || fsync(dir_fd) != 0)
-            st = fail(dir, e);
-        if (fd >= 0)
-            close(fd);
-    }
+    if (st == ST_OK)
+        st = mark_initialising(dir, dir_fd, e);
     if (st != ST_OK) {
         close(dir_fd);
         return st;
@@ -232,24 +237,24 @@ create_log(int dir_fd,
     return rv;
 }
 
-/* Creates a data directory. members is NULL for a node that will join a cluster. */
+/* Creates a data directory whose meta files have the node id, term and rejoin state in
+ * `meta`. If members is NULL, the log is empty. */
 static enum status
 create_directory(const char *dir,
-                 uint64_t node_id,
+                 struct disk_meta meta,
                  const uint8_t *cluster_id,
                  const struct rlog_members *members,
                  struct disk_error *e)
 {
     int dir_fd = -1;
-    struct disk_meta meta = {.sequence = 1, .node_id = node_id, .term = 1};
     struct disk_boot boot = {.is_clean = true, .number = members != NULL};
-    meta.rejoin = members != NULL ? DISK_REJOIN_NONE : DISK_REJOIN_JOINING;
+    meta.sequence = 1;
     memcpy(meta.cluster_id, cluster_id, DISK_CLUSTER_ID_BYTES);
     enum status st = disk_begin_directory(dir, &dir_fd, e);
     if (st != ST_OK)
         return st;
     if (disk_create_dirs(dir_fd) != 0 ||
-        (members != NULL && create_log(dir_fd, node_id, cluster_id, members) != 0))
+        (members != NULL && create_log(dir_fd, meta.node_id, cluster_id, members) != 0))
         st = fail(dir, e);
     else
         st = disk_finish_directory(dir, dir_fd, &meta, &boot, e);
@@ -282,7 +287,8 @@ disk_init(const char *dir,
     memset(ret_error, 0, sizeof *ret_error);
     if (disk_sort_first_members(&sorted, node_id, ret_error) != ST_OK)
         return ST_INVALID;
-    return create_directory(dir, node_id, cluster_id, &sorted, ret_error);
+    struct disk_meta meta = {.node_id = node_id, .term = 1};
+    return create_directory(dir, meta, cluster_id, &sorted, ret_error);
 }
 
 enum status
@@ -291,6 +297,54 @@ disk_join(const char *dir,
           const uint8_t cluster_id[DISK_CLUSTER_ID_BYTES],
           struct disk_error *ret_error)
 {
+    struct disk_meta meta = {
+        .node_id = node_id, .term = 1, .rejoin = DISK_REJOIN_JOINING};
     memset(ret_error, 0, sizeof *ret_error);
-    return create_directory(dir, node_id, cluster_id, NULL, ret_error);
+    return create_directory(dir, meta, cluster_id, NULL, ret_error);
+}
+
+enum status
+disk_init_blank(const char *dir,
+                uint64_t node_id,
+                const uint8_t cluster_id[DISK_CLUSTER_ID_BYTES],
+                struct disk_error *ret_error)
+{
+    struct disk_meta meta = {.node_id = node_id, .rejoin = DISK_REJOIN_WAITING};
+    memset(ret_error, 0, sizeof *ret_error);
+    return create_directory(dir, meta, cluster_id, NULL, ret_error);
+}
+
+/* Takes the lock of a data directory and marks the directory as having no data, provided
+ * that it is blank. */
+static enum status
+discard_blank(struct disk *d, struct disk_error *e)
+{
+    enum status st = disk_open_directory(d, e);
+    if (st == ST_OK)
+        st = disk_lock(d, e);
+    if (st == ST_OK)
+        st = disk_read_meta(d, e);
+    if (st != ST_OK)
+        return st;
+    if (d->meta.term != 0) {
+        disk_error_set(e, "%s: contains a node's data; nothing was changed", d->dir);
+        return ST_EXISTS;
+    }
+    return mark_initialising(d->dir, d->dir_fd, e);
+}
+
+enum status
+disk_init_from_blank(const char *dir,
+                     uint64_t node_id,
+                     const uint8_t cluster_id[DISK_CLUSTER_ID_BYTES],
+                     const struct rlog_members *members,
+                     struct disk_error *ret_error)
+{
+    struct disk *d = disk_new(&(struct disk_options){.dir = dir, .node_id = node_id});
+    memset(ret_error, 0, sizeof *ret_error);
+    enum status st = discard_blank(d, ret_error);
+    if (st == ST_OK)
+        st = disk_init(dir, node_id, cluster_id, members, ret_error);
+    disk_free(d);
+    return st;
 }

@@ -23,6 +23,22 @@ enum status disk_join(const char *dir,
                       const uint8_t cluster_id[DISK_CLUSTER_ID_BYTES],
                       struct disk_error *ret_error) MUST_USE;
 
+/* Creates the data directory of a blank node (raft/bootstrap.h), which has an empty log
+ * and the term 0. Returns ST_EXISTS, ST_FULL or ST_IO like disk_init(). */
+enum status disk_init_blank(const char *dir,
+                            uint64_t node_id,
+                            const uint8_t cluster_id[DISK_CLUSTER_ID_BYTES],
+                            struct disk_error *ret_error) MUST_USE;
+
+/* Works like disk_init(), but replaces the closed data directory of a blank node. A crash
+ * leaves a directory that is blank, has no data or is complete. Returns ST_EXISTS if the
+ * directory is in use or is not blank. */
+enum status disk_init_from_blank(const char *dir,
+                                 uint64_t node_id,
+                                 const uint8_t cluster_id[DISK_CLUSTER_ID_BYTES],
+                                 const struct rlog_members *members,
+                                 struct disk_error *ret_error) MUST_USE;
+
 /* Returns ST_OK if dir is absent, empty or left over from an interrupted
  * initialization. Otherwise returns ST_EXISTS, or ST_IO if it cannot be read. */
 enum status disk_check_unused(const char *dir, struct disk_error *ret_error) MUST_USE;

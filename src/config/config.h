@@ -76,6 +76,7 @@ struct config {
     uint64_t amqp_idle_secs;
     uint64_t amqp_transaction_secs;
     bool auto_create;
+    bool is_auto_init;
     bool allow_plaintext;
     char *sqs_cors_origin; /* If empty, CORS is disabled. */
     char *cluster_listen;

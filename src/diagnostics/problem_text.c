@@ -180,6 +180,61 @@ node_down(struct problem_text *s, const struct problem_subject *of)
         "Start the node or check its network. If it is permanently lost, replace it.");
 }
 
+/* Appends why a node without data waits, and returns the advice to the operator. */
+static const char *
+explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
+{
+    switch (wait) {
+    case NODE_WAIT_DATA:
+        bytes_put_text(out,
+                       "The node is fetching the log, the backlogs and the archives "
+                       "from the other members.");
+        return "Do not stop another node until this node is ready.";
+    case NODE_WAIT_ANSWER:
+        bytes_printf(out,
+                     "The node needs an answer from every member, and node %" PRIu64
+                     " has not answered.",
+                     peer);
+        return "Start that member, or look for peer.unreachable in the waiting node's "
+               "log. If that member is gone for good, see STARTING WITHOUT DATA in "
+               "holdfast-cluster(7).";
+    case NODE_WAIT_MISMATCH:
+        bytes_printf(out, "Node %" PRIu64 " has a different initial-cluster.", peer);
+        return "Give all nodes the same value and restart them.";
+    case NODE_WAIT_UNLISTED:
+        bytes_put_text(out, "The node is not in initial-cluster, and no cluster exists "
+                            "yet.");
+        return "Correct node-id or initial-cluster.";
+    case NODE_WAIT_QUORUM:
+        bytes_put_text(out,
+                       "The cluster exists, but the voters that still have data are "
+                       "not a quorum, so confirmed messages may be lost.");
+        return "Run 'holdfastctl cluster recover' on the node with the most recent "
+               "log, "
+               "and then 'holdfastctl cluster add' for each other node. See "
+               "holdfast-cluster(7).";
+    default:
+        bytes_put_text(out, "No member has data, so the node is about to create a new "
+                            "cluster.");
+        return "This takes a few seconds.";
+    }
+}
+
+void
+problem_text_wait(enum node_wait wait, uint64_t peer, struct bytes *out)
+{
+    const char *advice = explain_wait(wait, peer, out);
+    bytes_printf(out, " %s", advice);
+}
+
+static void
+node_empty(struct problem_text *s, const struct problem_subject *of)
+{
+    const uint64_t *h = of->node->health;
+    bytes_put_text(&s->text, "The node started without data and is not ready yet.");
+    advise(s, of, explain_wait(h[HEALTH_WAIT], h[HEALTH_WAIT_PEER], &s->cause));
+}
+
 static void
 node_behind(struct problem_text *s, const struct problem_subject *of)
 {
@@ -856,6 +911,7 @@ problem_text_init(struct problem_text *s,
         [PROBLEM_NO_DISK_SPACE] = no_disk_space,
         [PROBLEM_TIME_SKEW] = time_skew,
         [PROBLEM_NODE_DOWN] = node_down,
+        [PROBLEM_NODE_EMPTY] = node_empty,
         [PROBLEM_NODE_BEHIND] = node_behind,
         [PROBLEM_DISK_FULL] = disk_full,
         [PROBLEM_DISK_FILLING] = disk_filling,

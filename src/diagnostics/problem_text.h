@@ -51,4 +51,8 @@ void problem_text_fini(struct problem_text *s);
 void
 problem_text_print(const struct problem_text *s, uint64_t age_ms, struct bytes *out);
 
+/* Appends to `out` why a node that started without data is not ready, and what the
+ * operator should do. `peer` is the member that `wait` refers to. */
+void problem_text_wait(enum node_wait wait, uint64_t peer, struct bytes *out);
+
 #endif

@@ -121,6 +121,7 @@ problems_check_node(struct problems *p,
     bool is_low =
         h[HEALTH_DISK_FREE_BYTES] < h[HEALTH_DISK_BYTES] / 100 * DISK_LOW_PERCENT;
     p->worst = SEVERITY_NONE;
+    set(p, PROBLEM_NODE_EMPTY, warn_if(h[HEALTH_WAIT] != NODE_WAIT_NONE), now_ms);
     set(p, PROBLEM_NODE_DOWN,
         f->is_connected ? SEVERITY_NONE : critical_if(f->is_voter, SEVERITY_WARN),
         now_ms);

@@ -19,6 +19,7 @@
     X(PROBLEM_NO_DISK_SPACE, "no-disk-space") \
     X(PROBLEM_TIME_SKEW, "time-skew") \
     X(PROBLEM_NODE_DOWN, "node-down") \
+    X(PROBLEM_NODE_EMPTY, "node-empty") \
     X(PROBLEM_NODE_BEHIND, "node-behind") \
     X(PROBLEM_DISK_FULL, "disk-full") \
     X(PROBLEM_DISK_FILLING, "disk-filling") \

@@ -87,6 +87,17 @@ struct queue_sample {
     uint64_t slowest_age_ms;     /* How long that message has been in flight. */
 };
 
+/* What a node that started without data is waiting for. */
+enum node_wait {
+    NODE_WAIT_NONE,     /* The node has all data. */
+    NODE_WAIT_DATA,     /* It is fetching the log or segments. */
+    NODE_WAIT_ANSWER,   /* A member has not answered. */
+    NODE_WAIT_MISMATCH, /* A member has a different initial-cluster. */
+    NODE_WAIT_UNLISTED, /* The node is not in its own initial-cluster. */
+    NODE_WAIT_QUORUM,   /* The voters that have data are not a quorum. */
+    NODE_WAIT_FOUNDING, /* It is about to create a new cluster. */
+};
+
 /* The values that each node measures locally and reports to the leader. */
 enum health {
     HEALTH_DISK_BYTES, /* If 0, both the disk size and the free space are unknown. */
@@ -114,6 +125,8 @@ enum health {
     HEALTH_QUOTA_TENANT,
     /* The number of other (tenant, quota) pairs with rejections. */
     HEALTH_QUOTA_OTHERS,
+    HEALTH_WAIT,      /* An enum node_wait. */
+    HEALTH_WAIT_PEER, /* The member that HEALTH_WAIT refers to, or 0. */
     HEALTH_COUNT
 };
 

@@ -9,6 +9,8 @@ metrics_not_ready(const struct metrics *m)
     const struct rlog_status *log = &m->replica.log;
     if (m->is_stopping)
         return "the node is stopping";
+    if (m->waiting[0] != '\0')
+        return m->waiting;
     if (m->membership != NULL && strcmp(m->membership, "joining") == 0)
         return "this node has not been added to the cluster yet: run holdfastctl "
                "cluster add";

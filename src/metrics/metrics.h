@@ -105,6 +105,8 @@ struct metrics_quota {
     uint64_t rejected;
 };
 
+#define METRICS_WAITING_BYTES 400
+
 struct metrics {
     uint64_t node_id;
     uint64_t started_ms; /* The start of the process, in UNIX time. */
@@ -133,7 +135,8 @@ struct metrics {
     struct rlog_members members;
     bool accepts_clients;
     bool is_stopping;
-    const char *membership; /* The static string from node_membership(). */
+    const char *membership;              /* The static string from node_membership(). */
+    char waiting[METRICS_WAITING_BYTES]; /* The text from node_describe_bootstrap(). */
     /* The expiry time of the certificate that clients see, in seconds since 1970. */
     int64_t client_certificate_s;
     int64_t cluster_certificate_s;

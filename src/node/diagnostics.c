@@ -6,6 +6,7 @@
 #include "node/diagnostics.h"
 
 #include "base/text.h"
+#include "node/bootstrap.h"
 #include "node/certificates.h"
 #include "node/members.h"
 #include "node/parts.h"
@@ -48,6 +49,8 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_QUOTA_CODE] = "quota_code",
     [HEALTH_QUOTA_TENANT] = "quota_tenant",
     [HEALTH_QUOTA_OTHERS] = "quota_others",
+    [HEALTH_WAIT] = "wait",
+    [HEALTH_WAIT_PEER] = "wait_peer",
 };
 
 static uint64_t
@@ -104,6 +107,7 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_QUOTA_CODE] = is_recent ? failure_of_quota(report->quota) : 0;
     health[HEALTH_QUOTA_TENANT] = report->tenant;
     health[HEALTH_QUOTA_OTHERS] = report->others;
+    health[HEALTH_WAIT] = node_bootstrap_wait(n, &health[HEALTH_WAIT_PEER]);
 }
 
 void
@@ -170,17 +174,22 @@ lag_ms(const struct diagnostics *r, uint64_t match_index, uint64_t now_ms)
 }
 
 static void
-sample_peer(struct diagnostics *r,
+sample_peer(struct node *n,
             const struct replica_status *status,
             uint64_t now_ms,
             struct node_sample *f)
 {
+    struct diagnostics *r = &n->diagnostics;
+    struct cluster_peer_info link;
     const struct rlog_status *log = &status->log;
     const struct reported_health *reported = find_reported(r, f->id);
     const struct rlog_peer_status *p = log->peers;
     while (p < log->peers + log->peer_count && p->id != f->id)
         p++;
     f->is_connected = p < log->peers + log->peer_count && p->is_connected;
+    /* A node with an empty log lists no peers in its status. */
+    if (log->last_index == 0 && cluster_peer(n->cluster, f->id, &link) == ST_OK)
+        f->is_connected = link.is_connected;
     f->role = f->is_connected ? "unknown" : "unreachable";
     if (f->is_connected && reported->node == f->id &&
         now_ms < reported->at_ms + HEALTH_VALID_MS)
@@ -217,7 +226,7 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
                                                           : "candidate";
             collect_health(n, f->health);
         } else {
-            sample_peer(&n->diagnostics, status, now_ms, f);
+            sample_peer(n, status, now_ms, f);
         }
         c.voters += f->is_voter;
         c.voters_connected += f->is_voter && f->is_connected;

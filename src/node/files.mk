@@ -1,6 +1,7 @@
 # The state and the periodic work of a running node.
 noinst_LIBRARIES += src/node/libnode.a
 src_node_libnode_a_SOURCES = \
+	src/node/bootstrap.c src/node/bootstrap.h \
 	src/node/certificates.c src/node/certificates.h \
 	src/node/connections.c \
 	src/node/diagnostics.c src/node/diagnostics.h \

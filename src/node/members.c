@@ -4,6 +4,7 @@
 
 #include "cluster/frame.h"
 #include "queue/format_version.h"
+#include "raft/bootstrap.h"
 #include "raft/members.h"
 #include "raft/rlog.h"
 
@@ -15,8 +16,11 @@
 void
 node_members(const struct node *n, struct rlog_members *ret_members)
 {
-    if (rlog_newest_members(replica_rlog(n->replica), ret_members) == 0)
-        *ret_members = n->config->initial_cluster;
+    const struct rlog *r = replica_rlog(n->replica);
+    const struct rlog_bootstrap_status *reported = rlog_bootstrap_status(r);
+    if (rlog_newest_members(r, ret_members) == 0)
+        *ret_members =
+            reported != NULL ? reported->members : n->config->initial_cluster;
 }
 
 bool
@@ -30,10 +34,11 @@ node_is_joining(const struct node *n)
 uint64_t
 node_features(const struct node *n)
 {
+    const struct rlog *r = replica_rlog(n->replica);
     return CLUSTER_FEATURE_FORMAT_VERSION(FORMAT_VERSION_CURRENT) |
            CLUSTER_FEATURE_BACKUP_ID(n->backup_id) |
            (node_is_joining(n) ? CLUSTER_FEATURE_EMPTY : 0) |
-           (rlog_is_new(replica_rlog(n->replica)) ? CLUSTER_FEATURE_NEW : 0);
+           (rlog_is_new(r) || rlog_is_blank(r) ? CLUSTER_FEATURE_NEW : 0);
 }
 
 static void
@@ -50,6 +55,20 @@ log_members(const struct rlog_members *m)
               log_quote(text));
 }
 
+/* Warns if the cluster has a member that initial-cluster does not list. If only that
+ * member kept its data, the listed nodes would not ask it before they create a new
+ * cluster (rule FOUND in docs/internals/raft.md). */
+static void
+warn_if_unlisted(const struct node *n, const struct rlog_members *m)
+{
+    for (uint32_t i = 0; i < m->count && n->config->is_auto_init; i++)
+        if (rlog_members_find(&n->config->initial_cluster, m->members[i].id) == NULL)
+            log_event(LOG_WARN, "bootstrap.unlisted", "member=%llu detail=%s",
+                      (unsigned long long)m->members[i].id,
+                      log_quote("auto-init is safe only if initial-cluster lists every "
+                                "member; add this member to it on all nodes"));
+}
+
 static void
 follow_members(struct node *n)
 {
@@ -61,6 +80,7 @@ follow_members(struct node *n)
     node_members(n, &members);
     if (generation != n->members_generation)
         log_members(&members);
+    warn_if_unlisted(n, &members);
     n->members_generation = generation;
     n->members_committed = committed;
     cluster_set_members_index(n->cluster, committed);
@@ -93,7 +113,8 @@ is_rejected_by_peers(const struct node *n)
 static void
 watch_removal(struct node *n)
 {
-    bool is_removed = !node_is_joining(n) && is_rejected_by_peers(n);
+    bool is_removed = !node_is_joining(n) && !rlog_is_blank(replica_rlog(n->replica)) &&
+                      is_rejected_by_peers(n);
     if (is_removed == n->is_removed)
         return;
     n->is_removed = is_removed;
@@ -143,6 +164,12 @@ node_watch_members(struct node *n, uint64_t now_ms)
     /* Update the feature bits for new peer connections, because CLUSTER_FEATURE_NEW may
      * no longer apply. */
     cluster_set_features(n->cluster, node_features(n));
+    if (n->bootstrap.is_incomplete) {
+        /* Connect to the members that the peers report while the log is still empty. */
+        struct rlog_members members;
+        node_members(n, &members);
+        cluster_set_members(n->cluster, &members);
+    }
     watch_removal(n);
 }
 
@@ -152,7 +179,7 @@ node_membership(const struct node *n)
     struct rlog_members members;
     node_members(n, &members);
     const struct rlog_member *self = rlog_members_find(&members, n->config->node_id);
-    if (node_is_joining(n))
+    if (node_is_joining(n) || rlog_is_blank(replica_rlog(n->replica)))
         return "joining";
     if (self == NULL || n->is_removed)
         return "removed";
@@ -163,7 +190,9 @@ void
 node_on_peer_hello(struct node *n, uint64_t peer)
 {
     struct cluster_peer_info info;
-    if (cluster_peer(n->cluster, peer, &info) != ST_OK ||
+    /* With auto-init, the node asked all members before it initialized its directory, so
+     * it is known to have lost nothing. */
+    if (n->config->is_auto_init || cluster_peer(n->cluster, peer, &info) != ST_OK ||
         (info.features & (CLUSTER_FEATURE_NEW | CLUSTER_FEATURE_EMPTY)) != 0 ||
         !rlog_mark_empty(replica_rlog(n->replica)))
         return;

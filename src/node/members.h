@@ -5,8 +5,9 @@
 
 #include "node/node.h"
 
-/* Returns the newest member list in the log, even if it is uncommitted. Returns
- * initial-cluster if the log has no member list. */
+/* Returns the newest member list in the log, even if it is uncommitted. If the log has no
+ * member list, returns the list that the peers have reported to a blank node
+ * (raft/bootstrap.h), or else initial-cluster. */
 void node_members(const struct node *n, struct rlog_members *ret_members);
 /* Handles the hello of a peer.
  *

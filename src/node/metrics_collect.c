@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/paging.h"
 #include "broker/publish.h"
+#include "node/bootstrap.h"
 #include "node/members.h"
 #include "node/node.h"
 #include "queue/backlog.h"
@@ -269,6 +270,7 @@ metrics_collect(struct node *n)
     m->accepts_clients = n->accepts_clients;
     m->is_stopping = n->stop_until_ms != 0;
     m->membership = node_membership(n);
+    node_describe_bootstrap(n, m->waiting, sizeof m->waiting);
     m->client_certificate_s = (int64_t)net_certificate_expires_secs(n->net);
     m->cluster_certificate_s = cluster_certificate_expires_s(n->cluster);
     for (unsigned code = FAILURE_FIRST; code < FAILURE_END; code++)

@@ -39,6 +39,17 @@ struct startup {
     bool is_replaying;
 };
 
+/* The progress of a node that started without data (bootstrap.c). */
+struct bootstrap {
+    bool is_incomplete; /* True until the node has all of the cluster's data. */
+    bool was_blank;     /* True if the node was blank in the previous iteration. */
+    bool must_found;    /* True if the node has stopped in order to create a cluster. */
+    /* The applied index at which the node had caught up with the log, or 0. */
+    uint64_t caught_up_index;
+    enum node_wait logged_wait; /* The reason that was logged last. */
+    uint64_t log_at_ms;         /* When to log again why the node is waiting. */
+};
+
 struct node {
     struct config *config;           /* Borrowed. */
     struct log_failure *log_failure; /* Borrowed. Filled in if the log is corrupt. */
@@ -108,6 +119,7 @@ struct node {
     uint64_t drain_until_ms;
     struct notify notify;
     struct startup startup;
+    struct bootstrap bootstrap;
     bool is_failed; /* True after a fatal error. The process must exit with status 1. */
     bool was_disk_full; /* The disk state that was last logged. */
     bool was_disk_slow;

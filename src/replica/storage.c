@@ -290,14 +290,31 @@ add_lack(const struct replica *r,
     lack->segments += report == NULL ? 0 : report->missing + report->suspect;
 }
 
+static bool
+has_segments(const struct replica *r, enum store_kind kind)
+{
+    return kind == STORE_ARCHIVE ? archive_manifest_bytes(r->state) > 0
+                                 : r->state->backlog_segments > 0;
+}
+
+bool
+storage_is_complete(const struct replica *r, uint64_t index)
+{
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++) {
+        const struct store_report *report = storage_report(r, kind, r->id);
+        if (has_segments(r, kind) && (report == NULL || report->index < index ||
+                                      report->missing > 0 || report->suspect > 0))
+            return false;
+    }
+    return true;
+}
+
 struct storage_lack
 storage_find_lack(const struct replica *r, enum store_kind kind, uint64_t except)
 {
     struct storage_lack lack = {.kind = kind};
     struct rlog_status log;
-    bool has_segments = kind == STORE_ARCHIVE ? archive_manifest_bytes(r->state) > 0
-                                              : r->state->backlog_segments > 0;
-    if (!has_segments || !r->stores[kind].is_active)
+    if (!has_segments(r, kind) || !r->stores[kind].is_active)
         return lack;
     rlog_get_status(r->rlog, &log);
     for (uint32_t i = 0; i < log.peer_count; i++)

@@ -60,6 +60,10 @@ storage_find_lack(const struct replica *r, enum store_kind kind, uint64_t except
  * segment, because storage_find_lack() finds that another member may lack segments. */
 bool storage_needs(const struct replica *r, uint64_t node);
 
+/* Returns true if this node has every archive and backlog segment that any node can
+ * supply. Only status reports that cover the log up to `index` count. */
+bool storage_is_complete(const struct replica *r, uint64_t index);
+
 /* Asks a store for its status now. Returns a number that identifies this poll for
  * storage_has_polled(), or 0 if the store is inactive. When the poll completes, the store
  * has attempted all writes of the entries that were applied before it. */

@@ -17,6 +17,7 @@
 #include "admin/socket.h"
 #include "base/version.h"
 #include "net/auth_log.h"
+#include "node/bootstrap.h"
 #include "node/certificates.h"
 #include "node/http_endpoints.h"
 #include "node/members.h"
@@ -176,6 +177,7 @@ tick_cb(uv_prepare_t *prepare)
         return;
     watch(n);
     node_watch_members(n, now);
+    node_watch_bootstrap(n, now);
     node_sync_queue_cache(n);
     sync_keys(n, wall_ms);
     node_count_traffic(n, now);
@@ -228,6 +230,10 @@ node_run(struct node *n)
     (void)uv_prepare_start(&n->prepare, tick_cb);
     (void)uv_timer_start(&n->timer, timer_cb, 0, 0);
     (void)uv_run(&n->loop, UV_RUN_DEFAULT);
+    /* A signal takes precedence over creating a cluster. */
+    n->bootstrap.must_found &= !n->is_failed && n->stop_until_ms == 0;
+    if (n->bootstrap.must_found)
+        return 0;
     log_event(LOG_INFO, "node.stopped", "clean=%s", n->is_failed ? "no" : "yes");
     return n->is_failed ? 1 : 0;
 }

@@ -29,6 +29,7 @@
 #include "offline/init.h"
 #include "offline/join.h"
 #include "offline/recover.h"
+#include "raft/offline/init.h"
 #include "server/crash.h"
 #include "server/dev.h"
 #include "server/server.h"
@@ -204,8 +205,29 @@ assertion_failed_cb(void *ctx, const char *assertion)
     _exit(1);
 }
 
-/* Opens, runs and closes the node. Returns the exit code, or -1 if the node's data was
- * quarantined and the node must start again. dev is NULL without --dev. */
+/* Turns the closed data directory of a blank node into that of a new cluster (rule FOUND
+ * in docs/internals/raft.md). Logs the result and returns true on success. */
+static bool
+found_cluster(const struct config *c)
+{
+    uint8_t cluster_id[DISK_CLUSTER_ID_BYTES];
+    struct disk_error error;
+    config_cluster_id(c, cluster_id);
+    enum status st = disk_init_from_blank(c->data_dir, c->node_id, cluster_id,
+                                          &c->initial_cluster, &error);
+    if (st == ST_OK)
+        log_event(LOG_INFO, "bootstrap.founded", "members=%u detail=%s",
+                  (unsigned)c->initial_cluster.count,
+                  log_quote("no member has data, so this node starts a new cluster"));
+    else
+        log_event(LOG_ERROR, "disk.refused", "status=%s detail=%s",
+                  log_quote(status_name(st)), log_quote(error.text));
+    return st == ST_OK;
+}
+
+/* Opens, runs and closes the node. Returns the exit code, or -1 if the node must start
+ * again because it has quarantined its data or created a new cluster. dev is NULL
+ * without --dev. */
 static int
 run_once(struct config *c, struct dev *dev, bool has_log_file)
 {
@@ -221,7 +243,10 @@ run_once(struct config *c, struct dev *dev, bool has_log_file)
         if (dev != NULL)
             dev_detach(dev);
         assert_hook_set(NULL, NULL);
+        bool must_found = n->bootstrap.must_found;
         node_close(n);
+        if (must_found)
+            return found_cluster(c) ? -1 : 1;
     }
     if (failure.status != ST_OK && rejoin_try(c, &failure) == ST_OK)
         return -1;

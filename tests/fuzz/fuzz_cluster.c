@@ -169,6 +169,16 @@ position_again(struct slice body, struct bytes *out)
 }
 
 static bool
+history_again(struct slice body, struct bytes *out)
+{
+    struct rlog_history h;
+    if (rlog_wire_get_history(body, &h) != ST_OK)
+        return false;
+    rlog_wire_put_history(out, &h);
+    return true;
+}
+
+static bool
 offer_again(struct slice body, struct bytes *out)
 {
     struct rlog_snapshot_meta meta;
@@ -246,6 +256,8 @@ check_body(uint8_t kind, struct blob *body)
         is_taken = chunk_again(s, &out);
     else if (kind == RLOG_FRAME_SNAPSHOT_ACK)
         is_taken = snapshot_ack_again(s, &out);
+    else if (kind == RLOG_FRAME_HISTORY)
+        is_taken = history_again(s, &out);
     else if (kind == FRAME_HELLO)
         is_taken = hello_again(s, &out);
     else if (kind == FRAME_REFUSAL)

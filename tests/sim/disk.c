@@ -446,6 +446,12 @@ sim_disk_wipe(struct sim_disk *d, bool is_new)
 }
 
 void
+sim_disk_forget_term(struct sim_disk *d)
+{
+    d->term = d->late_term = d->vote = d->late_vote = 0;
+}
+
+void
 sim_disk_free(struct sim_disk *d)
 {
     drop_from(d, 0);

@@ -146,6 +146,18 @@ static const struct mutant mutants[] = {
      .what = "a node with quarantined data skips the recovering state",
      .broken = BROKEN_REJOIN,
      .plan = PLAN_HALF_REJOINED},
+    /* Node 3 misses the first election. Node 1 loses its volume and reaches only node 3. */
+    {.name = "second-cluster",
+     .what = "a majority of nodes without a history creates a cluster",
+     .broken = BROKEN_FOUND,
+     .plan = "0 isolate n3 2000, 2000 wipe n1 20 1, 2000 isolate n2 4000"},
+    /* The leader is paused and replaced. One follower loses its volume and then reaches
+     * only the old leader. */
+    {.name = "forgotten-term",
+     .what = "a node that lost its volume takes its term from one peer",
+     .broken = BROKEN_BLANK,
+     .plan = "1500 mark leader, 1500 isolate m0 1990, 1500 pause m0 2000, "
+             "3450 wipe m1 20 1, 3450 isolate m2 3000"},
     {.name = "diverged-apply",
      .what = "a node applies different entries than the others",
      .broken = BROKEN_CHAIN},

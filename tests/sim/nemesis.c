@@ -142,15 +142,23 @@ take_down(struct sim *s, const struct injection *d, bool is_machine)
 static bool
 flip(struct sim *s, const struct injection *d)
 {
-    if (d->who == NULL || !d->who->is_member || one_is_lossy(s) ||
-        member_count(s) < 3 || !sim_operator_is_idle(s) ||
-        !segments_may_lose(s, d->who))
+    bool is_volume = d->fault->kind == FAULT_WIPE && d->fault->value == WIPE_VOLUME;
+    /* Before anything has happened, all volumes may be empty, as at a first start. */
+    bool is_first_start = is_volume && s->now_us == 0;
+    if (d->who == NULL || !d->who->is_member)
+        return false;
+    if (!is_first_start && (one_is_lossy(s) || member_count(s) < 3 ||
+                            !sim_operator_is_idle(s) || !segments_may_lose(s, d->who)))
         return false;
     if (d->who->is_alive)
         sim_node_kill(s, d->who, false);
-    if (d->fault->kind == FAULT_WIPE)
+    if (is_volume)
+        sim_archive_wipe(d->who);
+    else if (d->fault->kind == FAULT_WIPE)
         sim_backlog_wipe(d->who);
     sim_node_quarantine(s, d->who);
+    if (is_volume)
+        sim_disk_forget_term(d->who->disk);
     restart_in(s, d->who, d->fault->length_ms * 1000);
     return true;
 }

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "checker.h"
 #include "outputs.h"
+#include "raft/bootstrap.h"
 #include "segments.h"
 
 #include <stdio.h>
@@ -167,6 +168,7 @@ open_replica(struct sim *s, struct sim_node *n)
                     n->is_crashed && !(n->is_empty && mutant_breaks(BROKEN_REJOIN)),
                 .is_rejoining =
                     (n->is_empty || n->is_joining) && !mutant_breaks(BROKEN_REJOIN),
+                .initial_members = &s->initial_members,
             },
         .broker =
             {
@@ -205,7 +207,7 @@ sim_node_start(struct sim *s, struct sim_node *n)
     n->members_index = n->seen_applied = 0;
     s->has_restarted = s->has_restarted || s->now_us > 0;
     n->is_alive = true;
-    n->is_dying = false;
+    n->is_dying = n->is_founding = false;
     n->is_serving = false;
     n->epoch_leader = 0;
     n->iteration_at_us = UINT64_MAX;
@@ -260,6 +262,20 @@ another_is_empty(const struct sim *s, const struct sim_node *n)
     return false;
 }
 
+/* Restarts a blank node with the data directory of a new cluster, as the server does. */
+static void
+found_cluster(struct sim *s, struct sim_node *n)
+{
+    sim_log(s, "n%u creates a new cluster", n->id);
+    sim_node_kill(s, n, false);
+    sim_disk_format(n->disk, &s->initial_members);
+    n->is_crashed = n->is_empty = false;
+    sim_push(s, s->now_us + sim_range(s, 1000, 50000),
+             &(struct sim_event){.type = EVENT_RESTART,
+                                 .target = n->id,
+                                 .incarnation = n->incarnation});
+}
+
 /* Handles a node's fatal error as an operator would.
  *
  * The first two errors only cause a restart. After the third, the node's data is
@@ -270,6 +286,10 @@ another_is_empty(const struct sim *s, const struct sim_node *n)
 void
 sim_node_die(struct sim *s, struct sim_node *n)
 {
+    if (n->is_founding) {
+        found_cluster(s, n);
+        return;
+    }
     bool is_failing = n->is_failing;
     bool is_worthless = !is_failing && n->fatal_count > 2 && !another_is_empty(s, n) &&
                         sim_operator_is_idle(s);
@@ -437,6 +457,15 @@ iterate(struct sim *s, struct sim_node *n)
     send_outputs(s, n);
     n->last_iteration_us = s->now_us;
     after_iteration(s, n);
+    const struct rlog_bootstrap_status *b =
+        rlog_bootstrap_status(replica_rlog(n->replica));
+    if (b != NULL && b->state == RLOG_BOOTSTRAP_FOUND) {
+        n->is_dying = n->is_founding = true;
+        sim_push(s, s->now_us,
+                 &(struct sim_event){.type = EVENT_DIE,
+                                     .target = n->id,
+                                     .incarnation = n->incarnation});
+    }
 }
 
 /* Frames from a crashed process still arrive until the receiver notices the crash. */

@@ -222,8 +222,9 @@ static const char *
 kind_name(uint8_t kind)
 {
     static const char *const names[] = {
-        "?",           "append",   "append-result", "vote",  "vote-result",
-        "timeout-now", "position", "offer",         "chunk", "snapshot-ack"};
+        "?",           "append",       "append-result", "vote",
+        "vote-result", "timeout-now",  "position",      "offer",
+        "chunk",       "snapshot-ack", "history"};
     if (kind == CLUSTER_CLOCK_FRAME)
         return "time";
     if (kind == GATEWAY_FRAME || kind == GATEWAY_BODY_REF_FRAME)

@@ -468,6 +468,21 @@ weight(const struct plan_options *o, uint32_t kind)
     return x < 3 ? 0 : x - 2;
 }
 
+/* Starts all nodes without data at different times, and interrupts some of them soon
+ * after one of their starts. */
+static void
+script_first_start(struct generator *k)
+{
+    k->now_ms = 0;
+    for (uint64_t i = 1; i <= k->options->nodes; i++)
+        put(k, 0, FAULT_WIPE, node(i), range(k, 1, 300))->value = WIPE_VOLUME;
+    for (uint64_t i = range(k, 0, 3); i > 0; i--) {
+        struct fault *f = chance(k, 500) ? put(k, 1, FAULT_KILL, it, range(k, 5, 500))
+                                         : put_stop(k, 1, it);
+        on(f, TRIGGER_START, range(k, 1, 2 * k->options->nodes), range(k, 0, 100));
+    }
+}
+
 void
 plan_make(const struct plan_options *options, struct plan *ret_plan)
 {
@@ -487,4 +502,9 @@ plan_make(const struct plan_options *options, struct plan *ret_plan)
         put_kind(&k, kind);
         k.now_ms += range(&k, 30, chance(&k, 300) ? 2000 : 600);
     }
+    for (uint32_t i = 0; i < ret_plan->count; i++)
+        if (ret_plan->faults[i].kind == FAULT_WIPE && chance(&k, 500))
+            ret_plan->faults[i].value = WIPE_VOLUME;
+    if (ret_plan->count + 8 <= PLAN_FAULTS_MAX && chance(&k, 100))
+        script_first_start(&k);
 }

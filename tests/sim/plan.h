@@ -32,7 +32,9 @@ enum fault_kind {
     FAULT_KILL,  /* Kills the target's process and restarts it after length_ms. */
     FAULT_CRASH, /* Crashes the target's machine, which can lose unsynced data. */
     FAULT_FLIP,  /* Kills the target and corrupts its data, so it restarts empty. */
-    FAULT_WIPE, /* Works like FAULT_FLIP, but also destroys the target's backlog files. */
+    /* Works like FAULT_FLIP, but also destroys the target's backlog files. If `value` is
+     * WIPE_VOLUME, the target loses its term, vote and archives too and restarts blank. */
+    FAULT_WIPE,
     /* Corrupts some backlog files of the target. `value` is an enum corruption. */
     FAULT_CORRUPT,
     FAULT_EIO, /* Fails the target's next fsync. The node is then down for length_ms. */
@@ -60,6 +62,8 @@ enum fault_kind {
     FAULT_REPLACE,  /* Adds a node and then removes the target. */
     FAULT_KIND_COUNT,
 };
+
+#define WIPE_VOLUME 1
 
 enum corruption {
     CORRUPT_BIT,     /* One bit of the file is flipped. */

@@ -174,6 +174,8 @@ struct sim_node {
     /* True if the node is new and has not caught up. It may not vote in that time,
      * however long it takes. */
     bool is_joining;
+    /* True if the node is blank and is stopping in order to create a new cluster. */
+    bool is_founding;
     /* True if the node is about to install a snapshot without some backlog segments, because
      * it has waited for them for the grace period. */
     bool is_giving_up;
@@ -260,6 +262,7 @@ struct sim {
     size_t heap_capacity;
     /* The number of nodes, including spare nodes that are not members. */
     uint32_t node_count;
+    struct rlog_members initial_members;
     struct sim_node nodes[SIM_NODES_MAX + 1];
     struct sim_nemesis *nemesis;
     struct sim_operator *operator;
@@ -368,6 +371,8 @@ void sim_disk_stop(struct sim_disk *d, bool is_machine);
 /* Deletes the log and snapshots. Also resets the term and the vote if is_new is
  * true. */
 void sim_disk_wipe(struct sim_disk *d, bool is_new);
+/* Sets the term and the vote to 0, as on the disk of a blank node. */
+void sim_disk_forget_term(struct sim_disk *d);
 
 /* Reports a completed disk operation to the Raft log. */
 void sim_disk_event(struct sim_disk *d,

@@ -233,10 +233,10 @@ dispatch(struct sim *s, struct sim_event *e)
 static void
 open_world(struct sim *s)
 {
-    struct rlog_members members = {0};
+    struct rlog_members *members = &s->initial_members;
     int64_t skew = sim_chance(s, 500) ? 3000 : 20;
     for (uint32_t i = 1; i <= s->options.nodes; i++) {
-        struct rlog_member *m = &members.members[members.count++];
+        struct rlog_member *m = &members->members[members->count++];
         m->id = i;
         m->is_voter = true;
         (void)snprintf(m->address, sizeof m->address, "node-%u:1", i);
@@ -249,7 +249,7 @@ open_world(struct sim *s)
         n->disk = sim_disk_new(s, i);
         n->is_member = i <= s->options.nodes;
         if (n->is_member)
-            sim_disk_format(n->disk, &members);
+            sim_disk_format(n->disk, members);
         sim_node_set_clock(s, n, (int64_t)sim_range(s, 0, (uint64_t)skew));
     }
     for (uint32_t i = 1; i <= s->options.nodes; i++)

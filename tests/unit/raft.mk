@@ -22,6 +22,7 @@ tests_unit_test_raft_SOURCES = \
 	tests/unit/raft/test_format.c \
 	tests/unit/raft/test_recovery.c \
 	tests/unit/raft/test_guards.c \
+	tests/unit/raft/test_bootstrap.c \
 	tests/unit/raft/test_rejoin.c \
 	tests/unit/raft/test_rlog.c \
 	tests/unit/raft/test_disk_health.c \

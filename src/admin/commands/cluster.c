@@ -49,7 +49,8 @@ handle_cluster_status(struct command *command)
     struct replica_status s;
     struct json_writer w;
     replica_get_status(n->replica, &s);
-    bool is_ready = s.is_serving || (s.log.role != RLOG_LEADER && n->accepts_clients);
+    bool is_ready = !n->bootstrap.is_incomplete &&
+                    (s.is_serving || (s.log.role != RLOG_LEADER && n->accepts_clients));
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_put_u64(&w, "node", n->config->node_id);

@@ -18,6 +18,7 @@ main(void)
     srunner_add_suite(runner, suite_rules());
     srunner_add_suite(runner, suite_recovery());
     srunner_add_suite(runner, suite_rejoin());
+    srunner_add_suite(runner, suite_bootstrap());
     srunner_add_suite(runner, suite_conflict());
     srunner_add_suite(runner, suite_learn_commit());
     srunner_add_suite(runner, suite_disk_health());

@@ -185,6 +185,8 @@ enum status
 rig_start(struct rig *rig, uint64_t id, bool is_crashed)
 {
     struct rig_node *n = &rig->nodes[id];
+    struct rlog_members initial;
+    rig_members(n->initial_count, &initial);
     struct rlog_options options = {
         .id = id,
         .election_ms = 1000,
@@ -194,6 +196,7 @@ rig_start(struct rig *rig, uint64_t id, bool is_crashed)
         .seed = id * 1234567,
         .is_crashed = is_crashed,
         .is_rejoining = n->is_rejoining,
+        .initial_members = n->initial_count > 0 ? &initial : NULL,
     };
     struct rlog_callbacks callbacks = {.send_cb = send_cb,
                                        .apply_cb = apply_cb,

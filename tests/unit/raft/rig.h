@@ -30,6 +30,8 @@ struct rig_node {
     /* If set, the node next starts as after a quarantine of its log, so it may not vote
      * until it has caught up. */
     bool is_rejoining;
+    /* If not 0, the initial members of a blank node are the nodes 1 to initial_count. */
+    unsigned initial_count;
     /* If set, restoring a snapshot lasts until the test calls rlog_restored(). */
     bool is_slow_restore;
     size_t snapshot_bytes;  /* The padding in its snapshots. */

@@ -13,6 +13,7 @@ Suite *suite_guards(void);
 Suite *suite_rules(void);
 Suite *suite_recovery(void);
 Suite *suite_rejoin(void);
+Suite *suite_bootstrap(void);
 Suite *suite_conflict(void);
 Suite *suite_learn_commit(void);
 Suite *suite_disk_health(void);

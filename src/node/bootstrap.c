@@ -1,0 +1,126 @@
+/* Reports the progress of a node that started without data. */
+#include "node/bootstrap.h"
+
+#include "base/log.h"
+#include "diagnostics/problem_text.h"
+#include "raft/bootstrap.h"
+#include "replica/storage.h"
+
+#include <stdio.h>
+
+#define LOG_INTERVAL_MS 10000
+/* The peers need this long to connect, so an earlier wait is not worth a warning. */
+#define FIRST_LOG_MS    1500
+
+void
+node_begin_bootstrap(struct node *n)
+{
+    bool is_blank = rlog_is_blank(replica_rlog(n->replica));
+    bool is_rejoining = disk_is_rejoining(n->disk) && !disk_is_joining(n->disk);
+    n->bootstrap = (struct bootstrap){
+        .is_incomplete = is_blank || (n->config->is_auto_init && is_rejoining),
+        .was_blank = is_blank,
+        .log_at_ms = node_now_ms() + FIRST_LOG_MS,
+    };
+    if (is_blank)
+        log_event(LOG_INFO, "bootstrap.started", "data_dir=%s detail=%s",
+                  log_quote(n->config->data_dir),
+                  log_quote("this node has no data and asks the other members whether "
+                            "the cluster exists"));
+}
+
+enum node_wait
+node_bootstrap_wait(const struct node *n, uint64_t *ret_peer)
+{
+    static const enum node_wait waits[] = {
+        [RLOG_BOOTSTRAP_DONE] = NODE_WAIT_DATA,
+        [RLOG_BOOTSTRAP_SILENT] = NODE_WAIT_ANSWER,
+        [RLOG_BOOTSTRAP_MISMATCH] = NODE_WAIT_MISMATCH,
+        [RLOG_BOOTSTRAP_UNLISTED] = NODE_WAIT_UNLISTED,
+        [RLOG_BOOTSTRAP_NO_QUORUM] = NODE_WAIT_QUORUM,
+        [RLOG_BOOTSTRAP_LISTENING] = NODE_WAIT_FOUNDING,
+        [RLOG_BOOTSTRAP_FOUND] = NODE_WAIT_FOUNDING,
+    };
+    const struct rlog_bootstrap_status *s =
+        rlog_bootstrap_status(replica_rlog(n->replica));
+    *ret_peer = s == NULL ? 0 : s->peer;
+    if (!n->bootstrap.is_incomplete)
+        return NODE_WAIT_NONE;
+    return s == NULL ? NODE_WAIT_DATA : waits[s->state];
+}
+
+void
+node_describe_bootstrap(const struct node *n, char *out, size_t size)
+{
+    struct bytes text = {0};
+    uint64_t peer;
+    enum node_wait wait = node_bootstrap_wait(n, &peer);
+    out[0] = '\0';
+    if (wait == NODE_WAIT_NONE)
+        return;
+    problem_text_wait(wait, peer, &text);
+    (void)snprintf(out, size, "%.*s", (int)text.size, (const char *)text.data);
+    bytes_fini(&text);
+}
+
+/* Returns true if the node has caught up with the log and has every archive and backlog
+ * segment that any node can supply. */
+static bool
+has_all_data(struct node *n)
+{
+    struct rlog_status log;
+    rlog_get_status(replica_rlog(n->replica), &log);
+    if (log.is_recovering || log.applied_index < log.commit_index)
+        return false;
+    if (n->bootstrap.caught_up_index == 0)
+        n->bootstrap.caught_up_index = log.applied_index;
+    return storage_is_complete(n->replica, n->bootstrap.caught_up_index);
+}
+
+/* Logs why the node is not ready. The event is repeated every LOG_INTERVAL_MS, and
+ * whenever the kind of reason changes. */
+static void
+log_waiting(struct node *n, uint64_t now_ms)
+{
+    struct bootstrap *b = &n->bootstrap;
+    char reason[METRICS_WAITING_BYTES];
+    uint64_t peer;
+    enum node_wait wait = node_bootstrap_wait(n, &peer);
+    bool is_new = b->logged_wait != NODE_WAIT_NONE && wait != b->logged_wait;
+    if (wait == NODE_WAIT_FOUNDING || (now_ms < b->log_at_ms && !is_new))
+        return;
+    b->logged_wait = wait;
+    b->log_at_ms = now_ms + LOG_INTERVAL_MS;
+    node_describe_bootstrap(n, reason, sizeof reason);
+    bool needs_operator = wait != NODE_WAIT_DATA && wait != NODE_WAIT_ANSWER;
+    log_event(needs_operator ? LOG_ERROR : LOG_WARN, "bootstrap.waiting", "reason=%s",
+              log_quote(reason));
+}
+
+void
+node_watch_bootstrap(struct node *n, uint64_t now_ms)
+{
+    struct bootstrap *b = &n->bootstrap;
+    const struct rlog *r = replica_rlog(n->replica);
+    const struct rlog_bootstrap_status *s = rlog_bootstrap_status(r);
+    if (!b->is_incomplete || n->stop_until_ms != 0)
+        return;
+    if (s != NULL && s->state == RLOG_BOOTSTRAP_FOUND) {
+        b->must_found = true;
+        uv_stop(&n->loop);
+        return;
+    }
+    if (b->was_blank && !rlog_is_blank(r)) {
+        b->was_blank = false;
+        log_event(LOG_WARN, "bootstrap.rejoining", "detail=%s consequence=%s",
+                  log_quote("the cluster exists, and all other members have answered"),
+                  log_quote("this node does not vote until it has caught up"));
+    }
+    if (!has_all_data(n)) {
+        log_waiting(n, now_ms);
+        return;
+    }
+    b->is_incomplete = false;
+    log_event(LOG_INFO, "bootstrap.complete", "index=%llu",
+              (unsigned long long)b->caught_up_index);
+}

@@ -1,0 +1,24 @@
+/* Follows a node that started without data, from its first question to the peers until
+ * it has all of the cluster's data. raft/bootstrap.h makes the decisions. This module
+ * logs them and keeps the node from reporting that it is ready. Core thread only. */
+#ifndef HF_NODE_BOOTSTRAP_H
+#define HF_NODE_BOOTSTRAP_H
+
+#include "node/node.h"
+
+/* Sets n->bootstrap. Call it once the log is open. */
+void node_begin_bootstrap(struct node *n);
+
+/* Logs the progress. If the node must create a new cluster, sets
+ * n->bootstrap.must_found and stops the event loop. Call it in every iteration. */
+void node_watch_bootstrap(struct node *n, uint64_t now_ms);
+
+/* Returns what the node is waiting for. ret_peer receives the member that the result
+ * refers to, or 0. */
+enum node_wait node_bootstrap_wait(const struct node *n, uint64_t *ret_peer);
+
+/* Writes what a node that started without data is waiting for, truncated to `size`
+ * bytes. Writes the empty string if the node is not waiting. */
+void node_describe_bootstrap(const struct node *n, char *out, size_t size);
+
+#endif
