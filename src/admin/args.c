@@ -89,6 +89,27 @@ command_lookup(const struct command *command, const char *name)
                                                                                : NULL;
 }
 
+bool
+command_refuse_fenced(struct command *command, const struct queue *q)
+{
+    if (!queue_is_fenced(q))
+        return false;
+    command_refuse(command, FAILURE_MOVING, "%s %s", q->name, command_fence_text(q));
+    return true;
+}
+
+const char *
+command_fence_text(const struct queue *q)
+{
+    if (q->fence.phase == FENCE_MOVED)
+        return "has moved to another cluster: delete this placeholder when no client "
+               "connects to it any more";
+    if (q->fence.phase != FENCE_NONE)
+        return "is moving to another cluster: if the move was interrupted, repeat its "
+               "command, with or without --abort";
+    return "is being restored: see 'task list'";
+}
+
 const struct queue *
 command_find(struct command *command, enum queue_kind kind, const char *name)
 {
@@ -104,6 +125,8 @@ command_find(struct command *command, enum queue_kind kind, const char *name)
     bool is_seen =
         command->queue_permissions != 0 || (q != NULL && caller_may_see(command, q));
     if (!is_seen && !caller_require(command, ACCESS_TO_SEE, stored))
+        return NULL;
+    if (q != NULL && !command->allows_fenced && command_refuse_fenced(command, q))
         return NULL;
     if (q != NULL && (kind == KIND_QUEUE || kind == command_kind_of(command, q) ||
                       (kind == KIND_SUBSCRIPTION && q->subscription_count > 0)))
@@ -158,6 +181,8 @@ command_fail_status(struct command *command, enum status st, const char *not_fou
         command_fail(command, EXIT_REFUSED,
                      "not enough disk space on a quorum of nodes: commands that grow "
                      "the log are rejected until space is freed");
+    else if (st == ST_CLOSED)
+        command_refuse(command, FAILURE_MOVING, "%s", failure_text(FAILURE_MOVING));
     else if (st == ST_EXISTS)
         command_fail(command, EXIT_REFUSED,
                      "key-mode can be changed only while the queue is empty");

@@ -95,4 +95,10 @@ command_read_time(struct command *command, const char *text, uint64_t *ret_ms) M
 /* Formats milliseconds since 1970 as "2026-11-30T12:00:00.123Z". */
 void command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES]);
 
+/* If q is fenced (broker/fence.h), sends an error reply, frees the command and returns true. */
+bool command_refuse_fenced(struct command *command, const struct queue *q) MUST_USE;
+/* Returns a static text that explains the state of a fenced or draining queue. The text continues a
+ * sentence that begins with the queue's name. */
+const char *command_fence_text(const struct queue *q);
+
 #endif

@@ -77,6 +77,7 @@ struct command {
     /* A mask of permissions. Unless it is 0, command_find() requires the caller to have
      * one of them on the queue that it finds. */
     uint8_t queue_permissions;
+    bool allows_fenced; /* See command_def.allows_fenced. */
     /* True if a WebSocket caller requested text in addition to JSON. */
     bool wants_text;
     struct bytes json;

@@ -152,7 +152,8 @@ backup_unload(struct loaded_backup *l)
 bool
 backup_includes(const struct state *s, const struct queue *q, const struct queue *kept)
 {
-    if (q == kept)
+    if (q == kept || (kept->fence.phase != FENCE_NONE &&
+                      uuid_compare(&q->fence.move, &kept->fence.move) == 0))
         return true;
     return q->topic != NULL ? subscription_find(q, slice_from_text(kept->name)) != NULL
                             : queue_of_dlq(s, q) == kept;
@@ -188,7 +189,7 @@ backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
     }
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (q->topic != NULL)
+        if (q->topic != NULL && q->fence.phase == FENCE_NONE)
             drop_unused_subscriptions(s, q->topic);
     }
     const struct tree_node *key;

@@ -341,11 +341,24 @@ pass_to_node(struct broker *b, struct client *c, struct request *r)
     reply_ok(b, c, r, REPLY_STATUS, batch_barrier(b));
 }
 
+static bool
+changes_queue(enum admin_command command)
+{
+    return command == ADMIN_ADDMSG || command == ADMIN_SETCFG ||
+           command == ADMIN_DELMSG || command == ADMIN_MOVETODLQ ||
+           command == ADMIN_DELDLQMSG || command == ADMIN_REDRIVE ||
+           command == ADMIN_PURGE;
+}
+
 void
 admin_handle(struct broker *b, struct client *c, struct request *r)
 {
     if (!authz_allow(b, c, r->admin->command)) {
         refuse(b, c, r, lowest(r, FAILURE_DENIED));
+        return;
+    }
+    if (queue_is_fenced(c->lq->queue) && changes_queue(r->admin->command)) {
+        refuse(b, c, r, lowest(r, FAILURE_MOVING));
         return;
     }
     switch (r->admin->command) {

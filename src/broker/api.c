@@ -5,6 +5,7 @@
 #include "broker/authz.h"
 #include "broker/dispatch.h"
 #include "broker/expiry.h"
+#include "broker/fence.h"
 #include "broker/internal.h"
 #include "broker/lease.h"
 #include "broker/outbox.h"
@@ -82,11 +83,30 @@ api_target(const struct broker *b, const struct api_request *request)
     return q;
 }
 
+/* Returns true if q is fenced, or if the request names a fenced queue as its dead-letter queue or as
+ * the target of a task. A request for a list names no queue. */
+static bool
+is_fenced(const struct broker *b,
+          const struct queue *q,
+          const struct api_request *request)
+{
+    enum api_operation operation = request->operation;
+    if (operation == API_QUEUE_LIST || operation == API_TOPIC_LIST)
+        return false;
+    bool has_target = operation == API_QUEUE_CREATE || operation == API_QUEUE_SET ||
+                      operation == API_MOVE_START;
+    return (q != NULL && queue_is_fenced(q)) ||
+           (has_target && fence_blocks_name(b->state, slice_of(request->target,
+                                                               request->target_size)));
+}
+
 void
 api_handle(struct broker *b, struct api_request *request)
 {
     const struct queue *q = api_target(b, request);
     unsigned code = api_authorize(b, q, request);
+    if (code == 0 && is_fenced(b, q, request))
+        code = FAILURE_MOVING;
     if (code != 0) {
         api_refuse(b, request, code);
         return;

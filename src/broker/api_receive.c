@@ -440,7 +440,7 @@ polls_drop(struct broker *b, struct leader_queue *lq)
 static bool
 must_wait_for_resume(const struct queue *q, const struct api_request *request)
 {
-    return q->is_paused && request->operation != API_PEEK &&
+    return !queue_delivers(q) && request->operation != API_PEEK &&
            (request->flags & API_BROWSES) == 0;
 }
 

@@ -10,6 +10,7 @@
 #include "queue/access.h"
 #include "queue/bulk.h"
 #include "queue/events.h"
+#include "queue/fence.h"
 #include "queue/message_history.h"
 #include "queue/metadata_fields.h"
 #include "queue/subscription.h"
@@ -297,6 +298,15 @@ audit_pause(struct broker *b, const struct queue *q, bool is_paused)
     finish(b, &d);
 }
 
+static void
+audit_fence(struct broker *b, const struct queue *q, const struct queue_fence *fence)
+{
+    struct draft d;
+    begin(b, &d, EVENT_QUEUE_FENCE, q);
+    json_put_string(&d.w, "phase", fence_phase_name(fence->phase));
+    finish(b, &d);
+}
+
 /* Writes the JSON array `member` with the names of the tags or attributes (`kind`) that
  * are in `map` but not in `other`. If compares_values is true, also includes the
  * entries whose values differ between the two maps. */
@@ -350,6 +360,8 @@ audit_record(struct broker *b, const struct record *record)
         audit_metadata(b, q, record->metadata);
     else if (record->type == RECORD_QUEUE_PAUSE)
         audit_pause(b, q, record->is_paused != 0);
+    else if (record->type == RECORD_QUEUE_FENCE)
+        audit_fence(b, q, &record->fence);
     else if (record->type == RECORD_LOGIN_SET)
         audit_login(b, q, &record->login);
     else if (record->type == RECORD_ACCESS_SET || record->type == RECORD_ACCESS_DELETE)
@@ -388,6 +400,17 @@ broker_audit_node(struct broker *b, const struct node_event *event)
     put_unless_null(&d, "role", event->role);
     finish(b, &d);
     return batch_open_number(b);
+}
+
+void
+broker_audit_key_export(struct broker *b, struct slice id)
+{
+    struct draft d;
+    assert(b->is_leading);
+    batch_begin(b, true);
+    begin(b, &d, EVENT_KEY_EXPORT, NULL);
+    d.fields.name = id;
+    finish(b, &d);
 }
 
 /* --- Messages --- */

@@ -35,6 +35,10 @@ struct node_event {
  * broker must be leading, and leadership must not be in transfer. */
 uint64_t broker_audit_node(struct broker *b, const struct node_event *event);
 
+/* Adds the audit event for a read of the secrets of the access key with this id. The broker must be
+ * leading, and the reply must wait for broker_barrier(). */
+void broker_audit_key_export(struct broker *b, struct slice id);
+
 /* The audit functions below are private to src/broker. Each adds an event to the open
  * batch. The caller must have called batch_begin() with is_sync set, so that the batch
  * is fsynced, because an event that a client has read must never be lost. */

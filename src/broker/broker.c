@@ -19,6 +19,7 @@
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/expiry.h"
+#include "broker/fence.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/lease.h"
@@ -297,6 +298,9 @@ fire(struct broker *b, struct timer *timer)
     case TIMER_BROWSER:
         browser_step(b, timer->owner);
         break;
+    case TIMER_FENCE:
+        fence_step(b, timer->owner);
+        break;
     case TIMER_PUSH:
         admin_push(b, timer->owner);
         break;
@@ -336,7 +340,8 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     dispatch_dirty(b);
     struct timer *timer;
     while ((timer = timer_pop(b)) != NULL)
-        fire(b, timer);
+        if (!fence_postpones(b, timer))
+            fire(b, timer);
     page_out_tick(b);
     if (b->disk.is_trim_due)
         disk_space_trim(b);

@@ -356,6 +356,8 @@ bulk_execute(struct broker *b,
              struct bulk_result *ret_result)
 {
     assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
+    if (queue_is_fenced(lq->queue) && !is_dry)
+        return ST_CLOSED;
     if (bulk->is_redrive && b->is_full && !is_dry)
         return ST_FULL;
     if (bulk->is_redrive && !is_dry && bulk->only == NULL &&

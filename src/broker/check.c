@@ -116,6 +116,9 @@ check_clients(const struct leader_queue *lq)
     }
     LIST_FOREACH (node, &lq->copy_subscribers)
         copies--;
+    if (queue_is_fenced(lq->queue) &&
+        (!list_is_empty(&lq->clients) || lq->poll_count > 0))
+        return "a fenced queue has a client or a long poll";
     if (copies != 0)
         return "the list of copy subscribers contains another queue's clients";
     if (tasks != lq->tasks || memcmp(logged_in, lq->logged_in, sizeof logged_in) != 0)
@@ -133,7 +136,7 @@ check_leases(const struct broker *b, const struct leader_queue *lq)
     /* A lease that has already expired is handled in the next iteration. */
     uint64_t at_ms =
         first->until_ms > b->clock.time_ms ? first->until_ms : b->clock.time_ms + 1;
-    return heap_is_linked(node) && node->at <= at_ms
+    return heap_is_linked(node) && (node->at <= at_ms || queue_is_fenced(lq->queue))
                ? NULL
                : "the lease timer is not set for the first lease to expire";
 }
@@ -142,7 +145,7 @@ check_leases(const struct broker *b, const struct leader_queue *lq)
 static const char *
 check_idle(const struct broker *b, const struct leader_queue *lq)
 {
-    if (!leader_queue_accepts_any(lq) || lq->queue->is_paused ||
+    if (!leader_queue_accepts_any(lq) || !queue_delivers(lq->queue) ||
         list_is_linked(&lq->in_dirty) || expiry_is_due(b, lq) ||
         waiting_ready(lq->queue, b->clock.time_ms) == NULL)
         return NULL;

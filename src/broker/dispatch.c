@@ -454,8 +454,9 @@ deliver_all(struct broker *b, struct leader_queue *lq)
 static bool
 has_nothing_to_deliver(const struct broker *b, const struct leader_queue *lq)
 {
-    return lq->queue->is_paused || (!page_in_is_expected(b, lq) &&
-                                    waiting_ready(lq->queue, b->clock.time_ms) == NULL);
+    return !queue_delivers(lq->queue) ||
+           (!page_in_is_expected(b, lq) &&
+            waiting_ready(lq->queue, b->clock.time_ms) == NULL);
 }
 
 /* Completes the drain request of each AMQP link for which the queue has no more

@@ -42,6 +42,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/expiry.c src/broker/expiry.h \
 	src/broker/failures.c src/broker/failures.h \
 	src/broker/fanout.c src/broker/fanout.h \
+	src/broker/fence.c src/broker/fence.h \
 	src/broker/filter_pace.h \
 	src/broker/gateways.h \
 	src/broker/internal.h \

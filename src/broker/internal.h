@@ -119,6 +119,10 @@ struct leader_queue {
     struct uuid dead_seen;
     /* The last message id that the scan for expired TTLs has examined. */
     struct uuid ttl_seen;
+    /* The last message id that fence_step() has examined, and the batch with its last
+     * record. */
+    struct uuid fence_seen;
+    uint64_t fence_batch;
     /* The id of the last message that a receive with API_BROWSES examined. The next
      * such receive continues after it. */
     struct uuid browsed;
@@ -396,7 +400,7 @@ static inline bool
 leader_queue_has_demand(const struct leader_queue *lq)
 {
     return (leader_queue_accepts_any(lq) || lq->ready_selective > 0) &&
-           !lq->queue->is_paused;
+           queue_delivers(lq->queue);
 }
 
 /* Returns the leader state of a queue, or NULL on a follower. */

@@ -9,6 +9,7 @@
 #include "broker/backlog_expiry.h"
 #include "broker/delay.h"
 #include "broker/expiry.h"
+#include "broker/fence.h"
 #include "broker/internal.h"
 #include "broker/lease.h"
 #include "broker/producer.h"
@@ -98,6 +99,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     task_runners_begin(b, lq);
     catch_ups_begin(b, lq);
     stats_begin(b, lq);
+    fence_schedule(b, lq);
     return lq;
 }
 

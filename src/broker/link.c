@@ -156,6 +156,8 @@ link_check_target(struct broker *b,
         return FAILURE_DLQ_PERMISSION;
     if (!is_still_permitted(b, link, role, link->options))
         return FAILURE_DENIED;
+    if (found != NULL && queue_is_fenced(found))
+        return FAILURE_MOVING;
     /* A browser whose access key may only inspect the queue must not create it. */
     if (found == NULL && !is_still_permitted(b, link, role, 0))
         return FAILURE_NO_QUEUE;

@@ -23,6 +23,21 @@
 #include <assert.h>
 #include <string.h>
 
+/* Rejects a login to a fenced queue. A client of the base protocol may give up after a failed login,
+ * so its connection is closed without a reply, as at the limit max-tasks. */
+static void
+refuse_fenced(struct broker *b, struct request *r)
+{
+    explicit_bzero(r->login->password, sizeof r->login->password);
+    if (r->login->is_extended) {
+        r->ends = true;
+        reply_refuse(b, NULL, r, FAILURE_MOVING, batch_required_for_read(b));
+        return;
+    }
+    outbox_close_fenced(b, r->rpc.origin, r->rpc.conn, batch_required_for_read(b));
+    rpc_free(&r->rpc);
+}
+
 void
 login_handle(struct broker *b, struct request *r)
 {
@@ -50,6 +65,10 @@ login_handle(struct broker *b, struct request *r)
     if (q == NULL || rpc_connection(r->rpc.conn) != r->rpc.conn) {
         outbox_close_unknown(b, &r->rpc, BATCH_NONE);
         rpc_free(&r->rpc);
+        return;
+    }
+    if (queue_is_fenced(q)) {
+        refuse_fenced(b, r);
         return;
     }
     struct client *c = client_log_in(b, leader_queue_of(q), r);

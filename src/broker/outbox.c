@@ -61,6 +61,18 @@ outbox_revoke(struct broker *b, struct client *c, uint64_t required_batch)
 }
 
 void
+outbox_close_fenced(struct broker *b,
+                    uint16_t origin,
+                    uint64_t conn,
+                    uint64_t required_batch)
+{
+    struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
+    *rpc = (struct rpc_msg){
+        .conn = conn, .kind = RPC_CLOSE, .is_fenced = true, .origin = origin};
+    outbox_post(b, NULL, rpc, required_batch);
+}
+
+void
 outbox_close_unknown(struct broker *b,
                      const struct rpc_msg *from,
                      uint64_t required_batch)

@@ -53,4 +53,11 @@ void reply_refuse(struct broker *b,
                   unsigned code,
                   uint64_t required_batch);
 
+/* Closes the connection of a client whose queue is fenced (broker/fence.h). For an AMQP link, this
+ * closes the whole connection, so that the client reconnects. */
+void outbox_close_fenced(struct broker *b,
+                         uint16_t origin,
+                         uint64_t conn,
+                         uint64_t required_batch);
+
 #endif

@@ -189,6 +189,11 @@ broker_reattach(struct broker *b, struct reattach *attach)
 {
     struct rpc_msg *rpc = &attach->rpc;
     const struct queue *q = state_queue(b->state, attach->state.login_token.queue);
+    if (q != NULL && queue_is_fenced(q)) {
+        outbox_close_fenced(b, rpc->origin, rpc->conn, batch_required_for_read(b));
+        rpc_free(rpc);
+        return;
+    }
     /* Only the registration of an AMQP connection has no queue. */
     bool is_restored = attach->state.login_token.queue == 0
                            ? connection_reattach(b, attach)

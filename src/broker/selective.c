@@ -329,7 +329,7 @@ bool
 selective_is_starved(const struct leader_queue *lq)
 {
     return lq->searches != NULL && !list_is_empty(&lq->searches->idle) &&
-           !lq->searches->changes.has_any && !lq->queue->is_paused;
+           !lq->searches->changes.has_any && queue_delivers(lq->queue);
 }
 
 /* --- Check --- */
@@ -386,7 +386,7 @@ selective_check(const struct broker *b, const struct leader_queue *lq)
     }
     if (ready != lq->ready_selective)
         return "the count of ready selective consumers is wrong";
-    if (has_work(all) && !lq->queue->is_paused && !list_is_linked(&lq->in_dirty) &&
+    if (has_work(all) && queue_delivers(lq->queue) && !list_is_linked(&lq->in_dirty) &&
         !heap_is_linked(&lq->timers[TIMER_SEARCH].node) && !expiry_is_due(b, lq))
         return "a selective consumer must search, but no dispatch is scheduled";
     return NULL;

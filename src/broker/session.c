@@ -96,7 +96,8 @@ session_identity(const struct session *x)
 uint64_t
 session_deadline_ms(const struct session *x)
 {
-    if (x->is_link || (consumer_of(x) != NULL && consumer_of(x)->expires_at_once))
+    if (x->is_link || queue_is_fenced(x->queue) ||
+        (consumer_of(x) != NULL && consumer_of(x)->expires_at_once))
         return x->saved_ms;
     return x->saved_ms + 1000 * x->queue->settings[SETTING_SAVED_SESSION_TIMEOUT_SECS];
 }
@@ -324,16 +325,17 @@ return_all_of_lost_node(struct broker *b, const struct session *x)
     }
 }
 
-/* Requeues the messages that a revoked consumer may have received. They did not cause
- * the end of the session, so their deliveries do not count as failures, and they are
- * not suspected of crashing the consumer. */
+/* Requeues the messages that a consumer may have received before its credential was revoked or
+ * its queue was fenced. They did not cause the end of the session, so their deliveries do not
+ * count as failures, and they are not suspected of crashing the consumer. `kind` is the enum
+ * msg_history_kind to record. */
 static void
-return_all_revoked(struct broker *b, const struct session *x)
+return_all_interrupted(struct broker *b, const struct session *x, uint8_t kind)
 {
     LIST_FOREACH_SAFE (node, &x->unacked) {
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         if (!m->is_unseen)
-            (void)requeue_interrupted(b, m, MSG_HISTORY_REVOKED);
+            (void)requeue_interrupted(b, m, kind);
     }
 }
 
@@ -362,7 +364,9 @@ return_all_sent(struct broker *b,
     const struct session *x = consumer->session;
     bool has_detached = consumer->link_end == LINK_END_DETACHED;
     if (consumer->is_revoked)
-        return_all_revoked(b, x);
+        return_all_interrupted(b, x, MSG_HISTORY_REVOKED);
+    else if (queue_is_fenced(x->queue))
+        return_all_interrupted(b, x, MSG_HISTORY_CLOSED);
     else if (has_detached && (consumer->link_options & LINK_STANDARD_OUTCOMES))
         mark_all_unseen(x);
     else if (has_detached)

@@ -3,6 +3,7 @@
 
 #include "broker/authz.h"
 #include "broker/client.h"
+#include "broker/fence.h"
 #include "broker/internal.h"
 #include "broker/link.h"
 #include "broker/operate.h"
@@ -186,6 +187,8 @@ subscriber_prepare(struct broker *b, struct request *login)
     unsigned code = check(b, login, &options);
     if (code != 0)
         return code;
+    if (fence_blocks_name(b->state, slice_of(node->topic, node->topic_size)))
+        return FAILURE_MOVING;
     if (link->name_size == sizeof SUBSCRIBER_PREFIX - 1)
         temporary_append_random(b, link);
     struct slice name = slice_of(link->name, link->name_size);

@@ -12,6 +12,7 @@
 #include "broker/audit.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
+#include "broker/fence.h"
 #include "broker/internal.h"
 #include "broker/page_records.h"
 #include "broker/subscription_budget.h"
@@ -216,6 +217,8 @@ check_capacity(const struct broker *b, const struct message *m, const struct que
 {
     if (b->is_full)
         return FAILURE_NO_DISK_SPACE;
+    if (queue_is_fenced(to))
+        return FAILURE_MOVING;
     bool is_full = to->counts.messages >= to->settings[SETTING_MAX_MESSAGES] ||
                    queue_memory_bytes(to) + message_cost_bytes(m) >
                        to->settings[SETTING_MAX_MESSAGES_MEMORY] ||
@@ -637,6 +640,8 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
                                               : plan_move(b, q, spec, &task);
     if (code != 0)
         return code;
+    if (queue_is_fenced(q) || fence_blocks_name(b->state, spec->target))
+        return FAILURE_MOVING;
     if (task_running(q, spec->kind) != NULL)
         return FAILURE_TASK_RUNNING;
     if (b->is_full)

@@ -6,6 +6,7 @@
 
 #include "base/minmax.h"
 #include "broker/audit.h"
+#include "broker/fence.h"
 #include "broker/internal.h"
 #include "broker/operate.h"
 #include "broker/quota.h"
@@ -104,6 +105,10 @@ set_options(const struct broker *b,
     unsigned code = check_options(options);
     if (code != 0)
         return code;
+    if (queue_is_fenced(state_queue(b->state, record->queue)) ||
+        fence_blocks_name(b->state, fields->queue) ||
+        fence_blocks_name(b->state, options->fallback))
+        return FAILURE_MOVING;
     struct predicate *predicate =
         predicate_compile(options->language, options->filter, NULL);
     if (predicate == NULL)

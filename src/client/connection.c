@@ -180,7 +180,8 @@ bool
 connection_is_retryable(int code)
 {
     return (code >= FAILURE_INTERNAL && code <= FAILURE_NOT_SAVED) ||
-           code == FAILURE_MAX_TASKS || code == FAILURE_QUOTA_CONNECTIONS;
+           code == FAILURE_MOVING || code == FAILURE_MAX_TASKS ||
+           code == FAILURE_QUOTA_CONNECTIONS;
 }
 
 /* --- Time --- */

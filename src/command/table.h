@@ -68,6 +68,9 @@ struct command_def {
 
     enum command_routing routing;
     struct command_permission permission;
+    /* True if the command may find a fenced queue (broker/fence.h). command_find() rejects such a
+     * queue otherwise, so that a new command cannot bypass the fence by mistake. */
+    bool allows_fenced;
     bool allows_websocket; /* True if WebSocket clients may run it. */
     /* True if the command may run on a WebSocket control connection. It must then be
      * idempotent, because it is repeated after a failover. */

@@ -12,6 +12,7 @@
 #include "queue/bulk.h"
 #include "queue/dedup.h"
 #include "queue/events.h"
+#include "queue/fence.h"
 #include "queue/format_version.h"
 #include "queue/message_history.h"
 #include "queue/metadata.h"
@@ -231,6 +232,9 @@ apply_in_queue(struct state *s,
         break;
     case RECORD_METADATA_SET:
         metadata_set(s, q, record->metadata, now_ms);
+        break;
+    case RECORD_QUEUE_FENCE:
+        fence_set(s, q, &record->fence);
         break;
     case RECORD_QUEUE_PAUSE:
         queue_set_paused(s, q, record->is_paused != 0);

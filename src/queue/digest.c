@@ -67,6 +67,11 @@ mix_queue(uint64_t h, const struct queue *q)
     h = digest_mix(h, q->created_ms);
     if (q->tenant->queue == 0)
         h = digest_mix_bytes(h, slice_from_text(q->tenant->id));
+    if (q->fence.phase != FENCE_NONE) {
+        h = digest_mix(h, q->fence.phase);
+        h = digest_mix_bytes(h, slice_of(q->fence.move.b, UUID_SIZE));
+        h = digest_mix_bytes(h, slice_of(q->fence.target.b, UUID_SIZE));
+    }
     h = digest_mix(h, q->changed_ms);
     for (unsigned i = 0; i < SETTING_COUNT; i++)
         h = digest_mix(h, q->settings[i]);

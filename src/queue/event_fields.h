@@ -94,7 +94,9 @@ enum events_list {
     X(EVENT_INVITE, "cluster.invite", EVENTS_AUDIT) \
     X(EVENT_MEMBER_ADD, "cluster.add", EVENTS_AUDIT) \
     X(EVENT_MEMBER_REMOVE, "cluster.remove", EVENTS_AUDIT) \
-    X(EVENT_METADATA, "metadata.set", EVENTS_AUDIT)
+    X(EVENT_METADATA, "metadata.set", EVENTS_AUDIT) \
+    X(EVENT_QUEUE_FENCE, "queue.fence", EVENTS_AUDIT) \
+    X(EVENT_KEY_EXPORT, "key.export", EVENTS_AUDIT)
 
 enum event_action {
 #define X(constant, name, lists) constant,

@@ -17,6 +17,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/envelope.h \
 	src/queue/event_fields.h \
 	src/queue/events.c src/queue/events.h \
+	src/queue/fence.c src/queue/fence.h \
 	src/queue/format_version.c src/queue/format_version.h \
 	src/queue/index.c src/queue/index.h \
 	src/queue/keys.c src/queue/keys.h \

@@ -272,6 +272,8 @@ struct queue {
     /* True while an operator has paused delivery. This is independent of a subscription's
      * own pause, which stops it from receiving the messages of its topic. */
     bool is_paused;
+    struct queue_fence
+        fence; /* The state of a move to another cluster (queue/fence.h). */
     /* The tags and stored attributes (queue/metadata_fields.h), or NULL if there are none. */
     struct blob *metadata;
     struct login_secret logins[ROLE_COUNT];
@@ -368,6 +370,21 @@ static inline uint64_t
 message_shared_bytes(const struct message *m)
 {
     return m->fields.envelope_size == 0 ? 0 : m->body->size;
+}
+
+/* Returns true if neither clients nor the leader's timers may change the queue's messages
+ * (broker/fence.h). */
+static inline bool
+queue_is_fenced(const struct queue *q)
+{
+    return q->fence.phase >= FENCE_CLOSED;
+}
+
+/* Returns false if an operator has paused the queue, or if it is moving to another cluster. */
+static inline bool
+queue_delivers(const struct queue *q)
+{
+    return !q->is_paused && q->fence.phase == FENCE_NONE;
 }
 
 /* Returns the memory that the queue's resident messages use. */

@@ -9,6 +9,7 @@
 #include "queue/access.h"
 #include "queue/backlog_internal.h"
 #include "queue/events.h"
+#include "queue/fence.h"
 #include "queue/record_check.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
@@ -72,6 +73,7 @@ record_type_name(enum record_type type)
         [RECORD_PRODUCER_SET] = "producer-set",
         [RECORD_PRODUCER_DELETE] = "producer-delete",
         [RECORD_QUEUE_PAUSE] = "queue-pause",
+        [RECORD_QUEUE_FENCE] = "queue-fence",
         [RECORD_METADATA_SET] = "metadata-set",
         [RECORD_SUBSCRIPTION_SEEK] = "subscription-seek",
         [RECORD_SUBSCRIPTION_DELETE] = "subscription-delete",
@@ -298,6 +300,9 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         break;
     case RECORD_LOGIN_SET:
         put_login(out, &record->login);
+        break;
+    case RECORD_QUEUE_FENCE:
+        fence_encode(out, &record->fence);
         break;
     case RECORD_QUEUE_PAUSE:
         bytes_put_u8(out, record->is_paused);
@@ -748,6 +753,9 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         return ST_OK;
     case RECORD_METADATA_SET:
         record->metadata = read_slice(r, reader_left(r));
+        return ST_OK;
+    case RECORD_QUEUE_FENCE:
+        fence_decode(r, &record->fence);
         return ST_OK;
     case RECORD_QUEUE_PAUSE:
         record->is_paused = read_u8(r);

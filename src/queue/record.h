@@ -40,6 +40,7 @@ struct record {
         /* For DEDUPS_FORGET and TOPIC_TRIM, the number of ids or segments to remove. */
         uint32_t count;
         uint8_t is_paused; /* For QUEUE_PAUSE, 1 to pause or 0 to resume. */
+        struct queue_fence fence;
         struct record_access access;
         struct record_event event;
         struct record_logged_replies logged_replies;

@@ -8,6 +8,7 @@
 #include "queue/bulk.h"
 #include "queue/envelope.h"
 #include "queue/events.h"
+#include "queue/fence.h"
 #include "queue/message_history.h"
 #include "queue/metadata.h"
 #include "queue/subscription.h"
@@ -304,6 +305,8 @@ fields_are_valid(const struct record *record)
         return login_is_valid(&record->login);
     case RECORD_METADATA_SET:
         return metadata_is_valid(record->metadata);
+    case RECORD_QUEUE_FENCE:
+        return fence_is_valid(&record->fence);
     case RECORD_QUEUE_PAUSE:
         return record->is_paused <= 1;
     case RECORD_SETTINGS_SET:

@@ -88,7 +88,24 @@ enum record_type {
     RECORD_METADATA_SET = 64, /* Replaces a queue's tags and stored attributes. */
     /* Turns a queue that the same log entry created into a dedicated queue. */
     RECORD_QUEUE_DEDICATE = 68,
+    RECORD_QUEUE_FENCE = 75, /* Replaces a queue's fence (queue/fence.h). */
     RECORD_TYPE_COUNT
+};
+
+/* The progress of a queue's move to another cluster (queue/fence.h). */
+enum fence_phase {
+    FENCE_NONE,
+    /* The queue delivers no messages, but accepts publishes and acknowledgements. */
+    FENCE_DRAINING,
+    FENCE_CLOSED,    /* Clients cannot use the queue while it is being copied. */
+    FENCE_COMMITTED, /* The copy is verified, and clients may already be using it. */
+    FENCE_MOVED,     /* The queue is an empty placeholder for the one that has moved. */
+};
+
+struct queue_fence {
+    uint8_t phase;      /* An enum fence_phase. */
+    struct uuid move;   /* The id of the move, which all queues of the move share. */
+    struct uuid target; /* The id of the target cluster. */
 };
 
 /* The fields of PRODUCER_SET. PRODUCER_DELETE uses only `id`. */

@@ -18,6 +18,7 @@
 #include "queue/dedup.h"
 #include "queue/digest.h"
 #include "queue/events.h"
+#include "queue/fence.h"
 #include "queue/format_version.h"
 #include "queue/index.h"
 #include "queue/leased.h"
@@ -519,6 +520,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return snapshot_subscription_get(l->state, l->queue, &r);
     case SNAPSHOT_DEDICATED:
         return load_dedicated(l->queue, &r);
+    case SNAPSHOT_FENCE:
+        return snapshot_fence_get(l->queue, &r);
     case SNAPSHOT_DAILY_TASKS:
         return load_daily_tasks(l->queue, &r);
     case SNAPSHOT_TRAILER:

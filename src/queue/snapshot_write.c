@@ -26,6 +26,7 @@
 #include "queue/dedup.h"
 #include "queue/digest.h"
 #include "queue/events.h"
+#include "queue/fence.h"
 #include "queue/index.h"
 #include "queue/message_history.h"
 #include "queue/producer.h"
@@ -259,6 +260,10 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
     }
     if (q->metadata != NULL)
         write_frame(snapshot, SNAPSHOT_METADATA, blob_slice(q->metadata));
+    if (q->fence.phase != FENCE_NONE) {
+        fence_encode(b, &q->fence);
+        write_frame(snapshot, SNAPSHOT_FENCE, slice_of(NULL, 0));
+    }
     write_previous_logins(snapshot, q);
     if (snapshot_notified_put(b, &q->notified))
         write_frame(snapshot, SNAPSHOT_NOTIFIED, slice_of(NULL, 0));

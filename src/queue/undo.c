@@ -233,6 +233,7 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_NOTIFIED:
     case UNDO_SETTING:
     case UNDO_PAUSE:
+    case UNDO_FENCE:
     case UNDO_POSITION:
     case UNDO_DAILY_TASKS:
     case UNDO_ROW:
@@ -336,6 +337,9 @@ undo_one(struct state *s, const struct undo_record *undo)
         index_set_setting(undo->setting.queue, undo->setting.id, undo->setting.old);
         undo->setting.queue->changed_ms = undo->setting.old_changed_ms;
         undo->setting.queue->changed = ++s->queue_cache_version;
+        break;
+    case UNDO_FENCE:
+        undo->fence.queue->fence = undo->fence.old;
         break;
     case UNDO_PAUSE:
         undo->pause.queue->is_paused = undo->pause.was_paused;

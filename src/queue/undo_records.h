@@ -28,6 +28,7 @@ enum undo_kind {
     UNDO_LOGIN,
     UNDO_SETTING,
     UNDO_PAUSE,
+    UNDO_FENCE,
     UNDO_METADATA,
     UNDO_ROW,  /* A stats history row was added. */
     UNDO_TRIM, /* Stats history rows were trimmed. */
@@ -97,6 +98,10 @@ struct undo_record {
             struct queue *queue;
             bool was_paused;
         } pause;
+        struct {
+            struct queue *queue;
+            struct queue_fence old;
+        } fence;
         struct {
             struct queue *queue;
             struct blob

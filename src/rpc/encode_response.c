@@ -395,7 +395,8 @@ code_down(struct codec *c, struct rpc_msg *rpc)
         CODE(c, ((struct drained *)complete)->drain);
         CODE(c, ((struct drained *)complete)->code);
     } else if (rpc->kind == RPC_CLOSE) {
-        CODE(c, rpc->is_revoked);
+        rpc->is_revoked = code_number(c, rpc->is_revoked, 1);
+        rpc->is_fenced = code_number(c, rpc->is_fenced, 1);
     } else if (rpc->kind == RPC_REVOCATION) {
         struct revocation *revocation = complete;
         CODE_ID(c, revocation->id);

@@ -158,6 +158,9 @@ enum failure_kind {
       "Settings changed, but the save may not survive a machine crash.")               \
     X(FAILURE_NOT_SYNCED, 507, DONE,                                                   \
       "Sync to file failed. This operation has eventual durability.")                  \
+    X(FAILURE_MOVING, 508, SERVER,                                                     \
+      "The queue is being moved or restored, or has moved to another cluster. "        \
+      "Resolve its host name again and reconnect.")                                    \
     /* AMQP links and API requests, whose protocols have their own error names */      \
     X(FAILURE_NO_QUEUE, 600, ABSENT, "There is no such queue.")                        \
     X(FAILURE_QUEUE_DIFFERS, 601, CONFLICT,                                            \

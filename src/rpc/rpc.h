@@ -81,7 +81,9 @@ struct rpc_msg {
     uint64_t conn; /* The client id. */
     enum rpc_kind kind : 8;
     /* For RPC_CLOSE, true if the client's credential no longer permits its activity. */
-    bool is_revoked;
+    bool is_revoked : 1;
+    /* For RPC_CLOSE, true if the client's queue is fenced (broker/fence.h). */
+    bool is_fenced : 1;
     /* On the leader, the number by which the broker knows the gateway of the client's
      * node (broker/gateways.h). */
     uint16_t origin;

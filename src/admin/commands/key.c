@@ -10,8 +10,13 @@
 #include "auth/auth.h"
 #include "base/json.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "broker/access.h"
+#include "broker/audit.h"
 #include "node/members.h"
+#include "queue/access.h"
+
+#include <string.h>
 
 void
 handle_key_list(struct command *command)
@@ -234,6 +239,79 @@ handle_key_delete(struct command *command)
     }
     bytes_printf(&command->text, "key %s is deleted", id);
     command_wait_batch(command, batch);
+}
+
+void
+handle_key_export(struct command *command)
+{
+    const struct record_access *key = find_key(command, command->args[0]);
+    struct json_writer w;
+    if (key == NULL)
+        return;
+    broker_audit_key_export(replica_broker(command->node->replica), key->id);
+    struct bytes encoded = {0};
+    struct bytes text = {0};
+    access_encode(&encoded, key);
+    base64_encode(slice_of(encoded.data, encoded.size),
+                  bytes_extend(&text, base64_encoded_size(encoded.size)));
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_text(&w, "secret", key->secrets[0]);
+    json_put_text(&w, "allow", key->rules);
+    json_put_text(&w, "data", slice_of(text.data, text.size));
+    json_object_end(&w);
+    explicit_bzero(encoded.data, encoded.size);
+    explicit_bzero(text.data, text.size);
+    bytes_fini(&encoded);
+    bytes_fini(&text);
+    command_reply(command);
+}
+
+/* Creates the access key that handle_key_export() has encoded. Returns ST_EXISTS if a key has that id,
+ * and otherwise the result of broker_set_access(). */
+static enum status
+import_key(struct replica *replica, struct slice encoded, uint64_t *ret_batch)
+{
+    struct reader r = reader_of(encoded);
+    struct record_access key = {.number = 0};
+    access_decode(&r, &key);
+    if (!reader_done(&r))
+        return ST_INVALID;
+    if (access_find(replica_state(replica), key.id) != NULL)
+        return ST_EXISTS;
+    /* A new key has no earlier generation to which a previous secret could belong. */
+    key.secrets[1] = slice_of(NULL, 0);
+    key.until_ms = 0;
+    return broker_set_access(replica_broker(replica), &key, ret_batch);
+}
+
+void
+handle_key_import(struct command *command)
+{
+    struct bytes encoded = {0};
+    uint64_t batch = 0;
+    enum status st = base64_decode(slice_from_text(command->args[0]), &encoded);
+    if (st == ST_OK)
+        st = import_key(command->node->replica, slice_of(encoded.data, encoded.size),
+                        &batch);
+    if (encoded.size > 0)
+        explicit_bzero(encoded.data, encoded.size);
+    bytes_fini(&encoded);
+    if (st == ST_OK)
+        command_wait_batch(command, batch);
+    else if (st == ST_EXISTS)
+        command_fail(command, EXIT_EXISTS,
+                     "an access key with this name already exists");
+    else if (st == ST_RANGE)
+        command_fail(command, EXIT_REFUSED,
+                     "the cluster has the maximum of %d access keys: delete one first",
+                     LIMIT_ACCESS_KEYS);
+    else if (st == ST_INVALID || st == ST_CORRUPT)
+        command_fail(
+            command, EXIT_USAGE,
+            "the argument is not the result of 'key export' for a key with a secret");
+    else
+        command_fail_status(command, st, "");
 }
 
 void

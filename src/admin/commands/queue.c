@@ -8,6 +8,7 @@
 #include "admin/commands/topic.h"
 #include "broker/dead_letters.h"
 #include "diagnostics/report.h"
+#include "queue/fence.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
@@ -34,6 +35,8 @@ put_queue(struct json_writer *w, const struct command *command, const struct que
         json_put_string(w, "amqp_purpose", purpose);
     json_put_string(w, "tier", q->tier == TIER_DEV ? "dev" : "standard");
     json_put_bool(w, "paused", q->is_paused);
+    if (q->fence.phase != FENCE_NONE)
+        json_put_string(w, "move_phase", fence_phase_name(q->fence.phase));
     for (size_t i = 0; i < STATS_COLUMNS; i++)
         json_put_u64(w, columns[i], live.columns[i]);
     json_put_u64(w, "retrying", live.retrying);
@@ -88,6 +91,9 @@ handle_queue_list(struct command *command)
                      (unsigned long long)q->counts.in_flight,
                      (unsigned long long)dead_letters_count(s, q),
                      q->is_paused ? ", paused" : "");
+        if (q->fence.phase != FENCE_NONE)
+            bytes_put_text(&command->text,
+                           q->fence.phase == FENCE_MOVED ? ", moved" : ", moving");
         const char *purpose = reserved_name_purpose(slice_from_text(q->name));
         if (purpose != NULL)
             bytes_printf(&command->text, ", %s (AMQP)", purpose);
@@ -149,6 +155,8 @@ command_reply_show(struct command *command,
     if (q->is_paused)
         bytes_printf(&command->text,
                      "\ndelivery is paused: 'queue resume %s' resumes it", q->name);
+    if (q->fence.phase != FENCE_NONE)
+        bytes_printf(&command->text, "\n%s %s", q->name, command_fence_text(q));
     if (kind == KIND_TOPIC)
         command_show_topic(command, &w, q);
     else
@@ -214,6 +222,11 @@ handle_delete(struct command *command)
     uint64_t batch = 0;
     if (q == NULL)
         return;
+    if ((q->fence.phase == FENCE_DRAINING || q->fence.phase == FENCE_CLOSED)) {
+        command_refuse(command, FAILURE_MOVING, "%s %s", q->name,
+                       command_fence_text(q));
+        return;
+    }
     char stored[STORED_NAME_BYTES + 1]; /* The deletion can free q. */
     const char *name = name_plain_text(memcpy(stored, q->name, sizeof stored));
     /* A queue and a topic can have the same name, so a repeated `queue delete` can reach

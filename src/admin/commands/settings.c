@@ -102,6 +102,8 @@ read_target(struct command *command, const char *name, uint64_t *ret_number)
                      name);
         return false;
     }
+    if (q != NULL && command_refuse_fenced(command, q))
+        return false;
     if (q != NULL && q->topic != NULL) {
         command_refuse(command, FAILURE_IS_TOPIC,
                        "dead-letter-queue: '%s' is a topic, but a queue is required",

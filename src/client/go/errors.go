@@ -85,7 +85,7 @@ func errorf(code int, format string, args ...any) *Error {
 }
 
 // isTransient reports whether the code means a temporary failure of the server.
-func isTransient(code int) bool { return code >= 500 && code <= 505 }
+func isTransient(code int) bool { return (code >= 500 && code <= 505) || code == 508 }
 
 // A nackError is a handler's result that selects the settlement of its message.
 type nackError struct {

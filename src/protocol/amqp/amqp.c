@@ -310,6 +310,16 @@ client_of(const struct rpc_msg *rpc)
     return origin.client;
 }
 
+/* Returns true if rpc is a close or a rejection that the fence of a queue has caused. */
+static bool
+is_for_fenced_queue(const struct rpc_msg *rpc)
+{
+    if (rpc->kind <= RPC_REFUSED)
+        return CONTAINER_OF(rpc, const struct request, rpc)->reply.code ==
+               FAILURE_MOVING;
+    return rpc->kind == RPC_CLOSE && rpc->is_fenced;
+}
+
 /* Routes an RPC message to its link. RPC_PROBE is ignored, because AMQP has no ping
  * that all clients reply to. */
 static void
@@ -320,7 +330,13 @@ deliver(struct stream *s, struct rpc_msg *rpc)
     struct amqp_link *link =
         entry == NULL ? NULL : CONTAINER_OF(entry, struct amqp_link, in_connection);
     bool is_attached = link != NULL && !amqp_link_has_failed(link);
-    if (is_attached && rpc->kind == RPC_DELIVERY) {
+    if (is_for_fenced_queue(rpc)) {
+        /* A client treats a rejected message or a detached link as final. After this close, it
+         * reconnects instead, and sends its unsettled messages again. */
+        amqp_close_for_node(
+            a, ENDING_SILENT,
+            AMQP_ERROR_OF("connection:forced", failure_text(FAILURE_MOVING)));
+    } else if (is_attached && rpc->kind == RPC_DELIVERY) {
         amqp_deliver(a, link, CONTAINER_OF(rpc, struct delivery, rpc));
         rpc = NULL;
     } else if (link != NULL && rpc->kind <= RPC_REFUSED) {

@@ -111,6 +111,8 @@ error_of_code(uint16_t code)
         return (struct sns_error){SNS_DENIED,
                                   "The access key does not have the permission "
                                   "for this action on this topic or queue."};
+    case FAILURE_MOVING:
+        return (struct sns_error){SNS_UNAVAILABLE, failure_text(code)};
     case FAILURE_TAGS:
         return (struct sns_error){SNS_TAG_LIMIT, failure_text(code)};
     case FAILURE_QUOTA_PUBLISH_RATE:

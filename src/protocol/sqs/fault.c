@@ -150,6 +150,8 @@ fault_of_code(uint16_t code)
     case FAILURE_NO_TARGET:
         return sqs_refuse(FAULT_PARAMETER,
                           "The dead letter queue in RedrivePolicy does not exist.");
+    case FAILURE_MOVING:
+        return sqs_refuse(FAULT_UNAVAILABLE, failure_text(code));
     case FAILURE_THROUGHPUT_LIMIT:
         return sqs_refuse(FAULT_ATTRIBUTE_VALUE, failure_text(code));
     case FAILURE_NO_LEASE:

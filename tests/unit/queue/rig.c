@@ -411,6 +411,8 @@ rig_sample(enum record_type type)
             .position.is_behind = true};
     } else if (type == RECORD_MATCHES) {
         record.matches = slice_from_text("\5");
+    } else if (type == RECORD_QUEUE_FENCE) {
+        record.fence = (struct queue_fence){FENCE_CLOSED, {{1}}, {{2}}};
     } else if (type == RECORD_DAILY_TASKS) {
         record.daily_tasks = (struct daily_tasks){20000, 1, 2};
     } else if (type == RECORD_PRODUCER_SET || type == RECORD_PRODUCER_DELETE) {

@@ -348,14 +348,17 @@ act_session(struct rig *rig, struct queue *q)
 static void
 act_admin(struct rig *rig, struct queue *q)
 {
-    static const enum record_type types[] = {
-        RECORD_LOGIN_SET,    RECORD_SETTINGS_SET, RECORD_STATS_ROW,   RECORD_USAGE_ROW,
-        RECORD_HISTORY_TRIM, RECORD_QUEUE_PAUSE,  RECORD_METADATA_SET};
-    struct record record = rig_sample(types[rig_random(rig, 7)]);
+    static const enum record_type types[] = {RECORD_LOGIN_SET,    RECORD_SETTINGS_SET,
+                                             RECORD_STATS_ROW,    RECORD_USAGE_ROW,
+                                             RECORD_HISTORY_TRIM, RECORD_QUEUE_PAUSE,
+                                             RECORD_METADATA_SET, RECORD_QUEUE_FENCE};
+    struct record record = rig_sample(types[rig_random(rig, 8)]);
     record.queue = q->number;
     if (record.type == RECORD_METADATA_SET)
         /* Keep none, one or both of the sample's entries, which have 12 and 11 bytes. */
         record.metadata.size = (size_t[]){0, 12, 23}[rig_random(rig, 3)];
+    if (record.type == RECORD_QUEUE_FENCE && q->fence.phase != FENCE_NONE)
+        record.fence = (struct queue_fence){.phase = FENCE_NONE};
     if (record.type == RECORD_QUEUE_PAUSE)
         record.is_paused = !q->is_paused;
     if (record.type == RECORD_LOGIN_SET)

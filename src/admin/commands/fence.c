@@ -1,0 +1,291 @@
+/* Implements "queue fence", which reports or advances the source cluster's side of a move
+ * (broker/fence.h). holdfastctl sends it for "queue move" and "topic move".
+ *
+ * Each step is idempotent and names the move by its id, so a delayed request cannot affect a later
+ * move of the same queue. */
+#include "broker/fence.h"
+#include "admin/args.h"
+#include "admin/authz.h"
+#include "admin/commands/table.h"
+#include "base/mem.h"
+#include "broker/access.h"
+#include "queue/access.h"
+#include "queue/fence.h"
+#include "queue/topic.h"
+
+#include <string.h>
+
+static void
+put_id(struct json_writer *w, const char *name, const struct uuid *id)
+{
+    char text[UUID_TEXT_SIZE + 1] = "";
+    uuid_format(id, text);
+    json_put_string(w, name, text);
+}
+
+/* Lists the access keys that may publish to or consume from a member. Keys that administer the whole
+ * cluster are omitted, because each cluster has its own. */
+static void
+put_keys(struct json_writer *w, const struct state *s, const struct fence_group *group)
+{
+    json_array_begin(w, "keys");
+    for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
+        const struct stored_access *stored =
+            CONTAINER_OF(n, struct stored_access, in_access);
+        struct access_key key = {.number = stored->fields.number};
+        const char *error = NULL;
+        if (access_rules_parse(stored->fields.rules, &key, &error) != ST_OK ||
+            access_allows(s, &key, ALL_NAMES, ACCESS_ADMIN))
+            continue;
+        for (uint32_t i = 0; i < group->count; i++) {
+            if (access_allows(s, &key, group->members[i]->name,
+                              ACCESS_PUBLISH | ACCESS_CONSUME)) {
+                json_put_text(w, NULL, stored->fields.id);
+                break;
+            }
+        }
+    }
+    json_array_end(w);
+}
+
+static void
+put_members(struct json_writer *w,
+            const struct command *command,
+            const struct fence_group *group)
+{
+    uint64_t in_flight = 0;
+    bool is_settled = true;
+    json_array_begin(w, "members");
+    for (uint32_t i = 0; i < group->count; i++) {
+        const struct queue *q = group->members[i];
+        in_flight += q->counts.in_flight;
+        is_settled = is_settled && queue_is_fenced(q) && fence_is_settled(q);
+        json_object_begin(w, NULL);
+        json_put_string(w, "name", q->name);
+        json_put_string(w, "kind", command_kind_name(command_kind_of(command, q)));
+        json_put_u64(w, "messages", q->counts.messages);
+        json_object_end(w);
+    }
+    json_array_end(w);
+    json_put_u64(w, "in_flight", in_flight);
+    json_put_bool(w, "settled", is_settled);
+}
+
+/* Replies with the current state of the move of q. q is NULL if it does not exist, and the group is
+ * then empty. */
+static void
+reply(struct command *command,
+      const struct queue *q,
+      const struct fence_group *group,
+      bool has_keys)
+{
+    struct json_writer w;
+    struct uuid cluster;
+    const char *phase = q == NULL ? "absent" : fence_phase_name(q->fence.phase);
+    config_cluster_id(command->node->config, cluster.b);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    put_id(&w, "cluster", &cluster);
+    json_put_string(&w, "phase", phase);
+    if (q != NULL && q->fence.phase != FENCE_NONE) {
+        put_id(&w, "move", &q->fence.move);
+        put_id(&w, "target", &q->fence.target);
+    }
+    put_members(&w, command, group);
+    if (has_keys)
+        put_keys(&w, replica_state(command->node->replica), group);
+    json_object_end(&w);
+    bytes_put_text(&command->text, phase);
+    command_reply(command);
+}
+
+static void
+describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
+{
+    const char *member = obstacle.member->name;
+    const char *other =
+        obstacle.other == NULL ? "" : name_plain_text(obstacle.other->name);
+    if (obstacle.kind == OBSTACLE_SIZE)
+        bytes_printf(out,
+                     "more than %d queues would have to move with it. Delete some "
+                     "subscriptions first",
+                     FENCE_GROUP_MAX - 1);
+    else if (obstacle.kind == OBSTACLE_RESERVED)
+        bytes_printf(out,
+                     "%s belongs to an AMQP client of this cluster. Let its consumer "
+                     "empty it and "
+                     "unsubscribe first",
+                     member);
+    else if (obstacle.kind == OBSTACLE_FENCED)
+        bytes_printf(
+            out,
+            "%s is part of another move or of a restore. Finish or cancel that first",
+            member);
+    else if (obstacle.kind == OBSTACLE_DEAD_LETTERS)
+        bytes_printf(out,
+                     "the queue %s would stay, but sends its dead letters to %s. Move "
+                     "%s instead, or "
+                     "change its setting dead-letter-queue",
+                     other, member, other);
+    else if (obstacle.kind == OBSTACLE_SUBSCRIPTION)
+        bytes_printf(out,
+                     "the topic %s would stay, but sends messages to %s. Use 'topic "
+                     "move %s' instead, "
+                     "or remove the subscription",
+                     other, member, other);
+    else if (obstacle.kind == OBSTACLE_BEHIND)
+        bytes_printf(out,
+                     "the subscription %s is behind the topic %s. Resume it if it is "
+                     "paused, and "
+                     "wait until it has caught up",
+                     member, other);
+    else
+        bytes_printf(
+            out, "a task of %s is running. Wait for it, or end it with 'task cancel'",
+            other);
+}
+
+/* Stores the group of q. If the group cannot move, sends an error reply, frees the command and returns
+ * false. */
+static bool
+plan(struct command *command, const struct queue *q, struct fence_group *ret_group)
+{
+    const struct state *s = replica_state(command->node->replica);
+    struct fence_obstacle obstacle = fence_plan(s, q, ret_group);
+    if (obstacle.kind == OBSTACLE_NONE)
+        return true;
+    struct bytes text = {0};
+    describe_obstacle(&text, obstacle);
+    command_refuse(command, FAILURE_NOT_NOW, "cannot move %s: %.*s", q->name,
+                   (int)text.size, (const char *)text.data);
+    bytes_fini(&text);
+    return false;
+}
+
+/* Returns true if a fence may change from one phase to another. */
+static bool
+may_advance(enum fence_phase from, enum fence_phase to, bool is_forced)
+{
+    if (to == FENCE_NONE)
+        return from <= FENCE_CLOSED || (from == FENCE_COMMITTED && is_forced);
+    return to == from + 1;
+}
+
+/* Returns true if the queues that q would take along now are the members of its move. Settings and
+ * subscriptions can change while the queues are draining. */
+static bool
+is_unchanged(const struct state *s,
+             const struct queue *q,
+             const struct fence_group *planned)
+{
+    struct fence_group *members = mem_alloc(sizeof *members);
+    fence_members(s, &q->fence.move, members);
+    bool is_same = members->count == planned->count;
+    mem_free(members);
+    return is_same;
+}
+
+static bool
+is_settled(const struct fence_group *group)
+{
+    for (uint32_t i = 0; i < group->count; i++)
+        if (!fence_is_settled(group->members[i]))
+            return false;
+    return true;
+}
+
+/* Changes the phase of q's move. On failure, sends an error reply, frees the command and returns
+ * false. */
+static bool
+advance(struct command *command,
+        const struct queue *q,
+        struct queue_fence fence,
+        struct fence_group *group)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    const struct state *s = replica_state(command->node->replica);
+    const char *error = NULL;
+    bool needs_plan = fence.phase == FENCE_DRAINING || fence.phase == FENCE_CLOSED;
+    if (q->fence.phase != FENCE_NONE && uuid_compare(&q->fence.move, &fence.move) != 0)
+        error = "another move of it is in progress";
+    else if (q->fence.phase == fence.phase)
+        return true;
+    else if (!may_advance(q->fence.phase, fence.phase, command->options.is_forced))
+        error = "the move is in another phase";
+    else if (needs_plan && !plan(command, q, group))
+        return false;
+    else if (fence.phase == FENCE_CLOSED && !is_unchanged(s, q, group))
+        error = "its dead-letter queues or subscriptions have changed during the move";
+    if (error == NULL && !needs_plan)
+        fence_members(s, &fence.move, group);
+    if (error == NULL && fence.phase == FENCE_COMMITTED && !is_settled(group))
+        error = "some of its messages are not yet in the log";
+    if (error == NULL && fence.phase == FENCE_MOVED &&
+        broker_finish_move(b, group) != ST_OK)
+        error = "the cluster has run out of queue numbers";
+    if (error != NULL) {
+        command_refuse(command, FAILURE_NOT_NOW,
+                       "cannot change the fence of %s from %s to %s: %s", q->name,
+                       fence_phase_name(q->fence.phase), fence_phase_name(fence.phase),
+                       error);
+        return false;
+    }
+    if (fence.phase == FENCE_NONE)
+        broker_set_fence(b, group, &(struct queue_fence){.phase = FENCE_NONE});
+    else if (fence.phase != FENCE_MOVED)
+        broker_set_fence(b, group, &fence);
+    return true;
+}
+
+/* Parses the arguments of a step that changes the phase. On failure, sends an error reply, frees the
+ * command and returns false. */
+static bool
+read_fence(struct command *command, struct queue_fence *ret_fence)
+{
+    ret_fence->phase = FENCE_MOVED;
+    while (ret_fence->phase > FENCE_NONE &&
+           strcmp(fence_phase_name(ret_fence->phase), command->args[1]) != 0)
+        ret_fence->phase--;
+    if (command->arg_count == 4 &&
+        command_read_id(command->args[2], &ret_fence->move) &&
+        command_read_id(command->args[3], &ret_fence->target) &&
+        !uuid_is_zero(&ret_fence->move))
+        return true;
+    command_fail(command, EXIT_USAGE,
+                 "the ids of the move and of the target cluster must be UUIDs");
+    return false;
+}
+
+static void
+run(struct command *command, struct fence_group *group)
+{
+    const struct state *s = replica_state(command->node->replica);
+    struct slice name = slice_from_text(command->args[0]);
+    const struct queue *q = state_queue_by_name(s, name);
+    bool is_plan = strcmp(command->args[1], "plan") == 0;
+    struct queue_fence fence;
+    if (!is_plan && strcmp(command->args[1], "status") != 0) {
+        if (q == NULL) {
+            command_refuse(command, FAILURE_NO_QUEUE, "there is no queue '%.300s'",
+                           command->args[0]);
+            return;
+        }
+        if (!read_fence(command, &fence) || !advance(command, q, fence, group))
+            return;
+        q = state_queue_by_name(s, name);
+    }
+    group->count = 0;
+    if (q != NULL && q->fence.phase != FENCE_NONE)
+        fence_members(s, &q->fence.move, group);
+    else if (q != NULL && is_plan && !plan(command, q, group))
+        return;
+    reply(command, q, group, is_plan);
+}
+
+void
+handle_queue_fence(struct command *command)
+{
+    struct fence_group *group = mem_alloc(sizeof *group);
+    run(command, group);
+    mem_free(group);
+}

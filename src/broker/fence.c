@@ -1,0 +1,323 @@
+/* Plans the moves of queues, changes their fences and settles fenced queues. */
+#include "broker/fence.h"
+
+#include "base/mem.h"
+#include "broker/api.h"
+#include "broker/audit.h"
+#include "broker/backlog_expiry.h"
+#include "broker/client.h"
+#include "broker/delay.h"
+#include "broker/internal.h"
+#include "broker/lease.h"
+#include "broker/operate.h"
+#include "broker/outbox.h"
+#include "broker/session.h"
+#include "queue/subscription.h"
+#include "queue/task.h"
+
+#include <assert.h>
+#include <string.h>
+
+#define POSTPONE_MS       1000
+#define STEP_BYTES        (1u << 20) /* The messages that one fence_step() logs. */
+#define STEP_RETRY_MS     10
+/* An upper bound on the records and audit events that replace one member with a placeholder. */
+#define REPLACEMENT_BYTES 6144
+
+_Static_assert((uint64_t)FENCE_GROUP_MAX *REPLACEMENT_BYTES <=
+                   BATCH_GROUP_MAX_BYTES - LIMIT_ENTRY_CLOSE_BYTES,
+               "the end of a move must fit in one log entry");
+
+/* --- Groups --- */
+
+static bool
+is_member(const struct fence_group *group, const struct queue *q)
+{
+    for (uint32_t i = 0; q != NULL && i < group->count; i++)
+        if (group->members[i] == q)
+            return true;
+    return false;
+}
+
+/* Adds q to the group unless it is NULL or a member. Returns false if the group is full. */
+static bool
+add_member(struct fence_group *group, struct queue *q)
+{
+    if (q == NULL || is_member(group, q))
+        return true;
+    if (group->count == FENCE_GROUP_MAX)
+        return false;
+    group->members[group->count++] = q;
+    return true;
+}
+
+static struct queue *
+fallback_of(const struct state *s, const struct subscription *sub)
+{
+    struct slice name = sub->fields.options.fallback;
+    return name.size == 0 ? NULL : state_queue_by_name(s, name);
+}
+
+/* Adds the queues that can receive messages from q. Returns false if the group is full. */
+static bool
+add_receivers(const struct state *s, struct fence_group *group, const struct queue *q)
+{
+    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
+        const struct subscription *sub = q->topic->subscriptions[i];
+        if (!add_member(group, sub->queue) || !add_member(group, fallback_of(s, sub)))
+            return false;
+    }
+    return add_member(group, queue_dead_target(s, q));
+}
+
+static struct fence_obstacle
+check_member(const struct queue *root, const struct queue *q)
+{
+    if (name_is_reserved(slice_from_text(q->name)))
+        return (struct fence_obstacle){OBSTACLE_RESERVED, q, NULL};
+    if (queue_is_fenced(q) || uuid_compare(&q->fence.move, &root->fence.move) != 0)
+        return (struct fence_obstacle){OBSTACLE_FENCED, q, NULL};
+    for (enum task_kind kind = 0; kind < TASK_KINDS; kind++)
+        if (task_running(q, kind) != NULL)
+            return (struct fence_obstacle){OBSTACLE_TASK, q, q};
+    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
+        const struct subscription *sub = q->topic->subscriptions[i];
+        if (sub->queue != NULL && subscription_lag(sub) > 0)
+            return (struct fence_obstacle){OBSTACLE_BEHIND, sub->queue, q};
+    }
+    return (struct fence_obstacle){OBSTACLE_NONE, NULL, NULL};
+}
+
+/* Checks that q, which is not a member, cannot send messages into the group. */
+static struct fence_obstacle
+check_outsider(const struct state *s,
+               const struct fence_group *group,
+               const struct queue *q)
+{
+    const struct queue *to = queue_dead_target(s, q);
+    if (is_member(group, to))
+        return (struct fence_obstacle){OBSTACLE_DEAD_LETTERS, to, q};
+    const struct queue_task *task = task_running(q, TASK_MOVE);
+    to = task == NULL ? NULL : state_queue(s, task->target);
+    if (is_member(group, to))
+        return (struct fence_obstacle){OBSTACLE_TASK, to, q};
+    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
+        const struct subscription *sub = q->topic->subscriptions[i];
+        to = is_member(group, sub->queue) ? sub->queue : fallback_of(s, sub);
+        if (is_member(group, to))
+            return (struct fence_obstacle){OBSTACLE_SUBSCRIPTION, to, q};
+    }
+    return (struct fence_obstacle){OBSTACLE_NONE, NULL, NULL};
+}
+
+struct fence_obstacle
+fence_plan(const struct state *s,
+           const struct queue *root,
+           struct fence_group *ret_group)
+{
+    struct fence_obstacle obstacle = {OBSTACLE_NONE, NULL, NULL};
+    ret_group->count = 1;
+    ret_group->members[0] = state_queue(s, root->number);
+    for (uint32_t i = 0; i < ret_group->count; i++)
+        if (!add_receivers(s, ret_group, ret_group->members[i]))
+            return (struct fence_obstacle){OBSTACLE_SIZE, root, NULL};
+    LIST_FOREACH (node, &s->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        obstacle = is_member(ret_group, q) ? check_member(root, q)
+                                           : check_outsider(s, ret_group, q);
+        if (obstacle.kind != OBSTACLE_NONE)
+            break;
+    }
+    return obstacle;
+}
+
+void
+fence_members(const struct state *s,
+              const struct uuid *move,
+              struct fence_group *ret_group)
+{
+    ret_group->count = 0;
+    LIST_FOREACH (node, &s->queues) {
+        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (q->fence.phase != FENCE_NONE && uuid_compare(&q->fence.move, move) == 0 &&
+            ret_group->count < FENCE_GROUP_MAX)
+            ret_group->members[ret_group->count++] = q;
+    }
+}
+
+/* --- Changing the phase --- */
+
+static void
+apply_fence(struct broker *b, const struct queue *q, const struct queue_fence *fence)
+{
+    struct record record = {
+        .type = RECORD_QUEUE_FENCE, .queue = q->number, .fence = *fence};
+    operate_apply(b, &record);
+}
+
+/* Ends all activity on a queue whose fence has just closed. A client gets the replies to its earlier
+ * requests before the close, so it knows which of its publishes were stored. */
+static void
+evict(struct broker *b, struct leader_queue *lq)
+{
+    polls_refuse(b, lq, FAILURE_MOVING);
+    purge_refuse(b, lq, FAILURE_MOVING);
+    backlog_expiry_end(b, lq);
+    LIST_FOREACH_SAFE (node, &lq->clients) {
+        struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+        outbox_close_fenced(b, c->origin, c->id, batch_barrier(b));
+        client_gone(b, c, c->delivered);
+    }
+    sessions_schedule(b, lq);
+    fence_schedule(b, lq);
+}
+
+/* Recomputes the deadlines that the fence has changed. */
+static void
+reopen(struct broker *b, struct leader_queue *lq)
+{
+    lq->used_ms = b->clock.time_ms;
+    leases_schedule(b, lq);
+    sessions_schedule(b, lq);
+}
+
+void
+broker_set_fence(struct broker *b,
+                 const struct fence_group *group,
+                 const struct queue_fence *fence)
+{
+    assert(b->is_leading && fence->phase != FENCE_MOVED);
+    batch_pin(b);
+    for (uint32_t i = 0; i < group->count; i++)
+        apply_fence(b, group->members[i], fence);
+    batch_unpin(b);
+    for (uint32_t i = 0; i < group->count; i++) {
+        struct leader_queue *lq = leader_queue_of(group->members[i]);
+        if (fence->phase == FENCE_DRAINING)
+            dispatch_pause(b, lq);
+        else if (fence->phase == FENCE_CLOSED)
+            evict(b, lq);
+        else if (fence->phase == FENCE_NONE)
+            reopen(b, lq);
+        dispatch_soon(b, lq);
+    }
+}
+
+/* The placeholder has the default settings, because it needs no others. It also has no passwords,
+ * because a login is rejected before its password is checked. */
+static void
+create_placeholder(struct broker *b, const char *name, const struct queue_fence *fence)
+{
+    struct queue_spec spec = {.name = slice_from_text(name), .tier = TIER_STANDARD};
+    memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
+    const struct queue *q = operate_create_queue(b, &spec);
+    if (name_is_topic(spec.name))
+        operate_apply(
+            b, &(struct record){.type = RECORD_TOPIC_CREATE, .queue = q->number});
+    apply_fence(b, q, fence);
+}
+
+enum status
+broker_finish_move(struct broker *b, const struct fence_group *group)
+{
+    assert(b->is_leading && group->count > 0);
+    if (!operate_has_queue_ids(b, group->count))
+        return ST_RANGE;
+    struct queue_fence fence = group->members[0]->fence;
+    char(*names)[STORED_NAME_BYTES + 1] = mem_calloc(group->count, sizeof *names);
+    fence.phase = FENCE_MOVED;
+    for (uint32_t i = 0; i < group->count; i++)
+        memcpy(names[i], group->members[i]->name, sizeof *names);
+    batch_pin(b);
+    /* Deleting a dedicated queue also deletes its NAME.dlq, which cannot be deleted by itself. The
+     * deletion of NAME.dlq therefore fails, either before or after that of its dedicated queue. */
+    for (uint32_t i = 0; i < group->count; i++) {
+        uint64_t batch;
+        (void)!broker_delete_queue(b, slice_from_text(names[i]), &batch);
+    }
+    for (uint32_t i = 0; i < group->count; i++)
+        create_placeholder(b, names[i], &fence);
+    batch_unpin(b);
+    mem_free(names);
+    return ST_OK;
+}
+
+/* --- Fenced queues --- */
+
+bool
+fence_blocks_name(const struct state *s, struct slice name)
+{
+    const struct queue *q = name.size == 0 ? NULL : state_queue_by_name(s, name);
+    return q != NULL && queue_is_fenced(q);
+}
+
+bool
+fence_is_settled(const struct queue *q)
+{
+    return q->session_order.count == 0 && q->counts.messages == q->counts.durable;
+}
+
+void
+fence_schedule(struct broker *b, struct leader_queue *lq)
+{
+    if (lq->queue->fence.phase >= FENCE_CLOSED && !fence_is_settled(lq->queue))
+        timer_set(b, &lq->timers[TIMER_FENCE], b->clock.time_ms + STEP_RETRY_MS);
+}
+
+/* Replaces a waiting or leased durability-0 message with a waiting message of durability 1 that has
+ * the same id and order number. */
+static void
+make_durable(struct broker *b, struct leader_queue *lq, struct message *m)
+{
+    struct blob *body = blob_get(m->body);
+    struct record record;
+    record.type = RECORD_PUBLISH;
+    record.queue = lq->queue->number;
+    record.publish = message_publish(m);
+    record.publish.fields.durability = 1;
+    delay_message_leaves(lq, m);
+    message_remove(b->state, m);
+    batch_begin(b, false);
+    m = queue_publish(b->state, lq->queue, &record.publish, body);
+    batch_add(b, lq, &record);
+    delay_message_waits(b, lq, m);
+}
+
+void
+fence_step(struct broker *b, struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    if (q->fence.phase >= FENCE_CLOSED && q->session_order.count == 0 && !b->is_full &&
+        !b->is_quiet && lq->fence_batch < b->batches.first) {
+        struct tree_node *next = message_ids_lower(&q->messages, &lq->fence_seen, true);
+        uint64_t bytes = 0;
+        for (int i = 0; next != NULL && i < LIMIT_BULK_MESSAGES && bytes < STEP_BYTES;
+             i++) {
+            struct message *m = CONTAINER_OF(next, struct message, in_ids);
+            next = tree_next(next);
+            lq->fence_seen = m->id;
+            if (m->fields.durability > 0)
+                continue;
+            bytes += message_cost_bytes(m);
+            make_durable(b, lq, m);
+            lq->fence_batch = batch_open_number(b);
+        }
+        if (next == NULL)
+            lq->fence_seen = (struct uuid){{0}};
+    }
+    fence_schedule(b, lq);
+}
+
+bool
+fence_postpones(struct broker *b, struct timer *timer)
+{
+    enum timer_kind kind = timer->kind;
+    if (kind != TIMER_LEASES && kind != TIMER_ACKS && kind != TIMER_REVOKE &&
+        kind != TIMER_EXPIRY && kind != TIMER_PRODUCERS)
+        return false;
+    const struct leader_queue *lq = timer->owner;
+    if (!queue_is_fenced(lq->queue))
+        return false;
+    timer_set(b, timer, b->clock.time_ms + POSTPONE_MS);
+    return true;
+}

@@ -1,0 +1,91 @@
+/* Enforces the fences of queues, and runs the source cluster's side of a move to another cluster
+ * (queue/fence.h lists the phases).
+ *
+ * A move takes a group, which is a queue or topic with every queue that can receive its messages:
+ * dead-letter queues, subscribed queues and fallback queues. The move is rejected if a queue or
+ * topic outside the group can send messages into it. Dead-lettering and topic fan-out therefore
+ * never cross the fence, and applying a record need not check it. All members of a group change
+ * their phase in one log entry.
+ *
+ * While a queue is fenced (queue_is_fenced()):
+ * - It has no clients. Logins, API requests and transactions get FAILURE_MOVING.
+ * - Its leases, messages and producers do not expire.
+ * - No task, bulk operation or admin command changes its messages.
+ * - No queue or topic can begin to send dead letters or topic messages to it.
+ *
+ * After the fence has closed, the leader ends the queue's sessions and writes its durability-0
+ * messages to the log. A backup that starts after that contains every message.
+ *
+ * Core thread only. The functions that change the state require that this node leads. */
+#ifndef HF_BROKER_FENCE_H
+#define HF_BROKER_FENCE_H
+
+#include "queue/state.h"
+
+#define FENCE_GROUP_MAX 1024
+
+struct broker;
+struct leader_queue;
+struct timer;
+
+/* The queues and topics that move together. The pointers are borrowed from the state. */
+struct fence_group {
+    uint32_t count;
+    struct queue *members[FENCE_GROUP_MAX];
+};
+
+/* The reasons for which a group cannot move. */
+enum fence_obstacle_kind {
+    OBSTACLE_NONE,
+    OBSTACLE_SIZE,         /* The group has more than FENCE_GROUP_MAX members. */
+    OBSTACLE_RESERVED,     /* `member` belongs to an AMQP client. */
+    OBSTACLE_FENCED,       /* `member` is part of another move or of an import. */
+    OBSTACLE_DEAD_LETTERS, /* The queue `other` sends its dead letters to `member`. */
+    OBSTACLE_SUBSCRIPTION, /* The topic `other` sends messages to `member`. */
+    OBSTACLE_BEHIND,       /* `member` has unread messages in the archive of `other`. */
+    OBSTACLE_TASK,         /* A running task of `other` changes `member`. */
+};
+
+struct fence_obstacle {
+    enum fence_obstacle_kind kind;
+    const struct queue *member;
+    const struct queue *other;
+};
+
+/* Stores the group of `root` in ret_group, with `root` first, and checks whether it can move.
+ * ret_group is incomplete if the result is OBSTACLE_SIZE. */
+struct fence_obstacle fence_plan(const struct state *s,
+                                 const struct queue *root,
+                                 struct fence_group *ret_group);
+/* Stores the queues and topics of the move with this id in ret_group. */
+void fence_members(const struct state *s,
+                   const struct uuid *move,
+                   struct fence_group *ret_group);
+/* Gives every member of the group this fence, whose phase must not be FENCE_MOVED. If the fence
+ * closes, disconnects the members' clients. A reply must wait for broker_barrier(). */
+void broker_set_fence(struct broker *b,
+                      const struct fence_group *group,
+                      const struct queue_fence *fence);
+/* Returns true if the fenced queue q has no sessions and no durability-0 messages, so that a backup
+ * contains all its messages. */
+bool fence_is_settled(const struct queue *q);
+/* Deletes the members of the group, and creates an empty placeholder in the phase FENCE_MOVED
+ * under each name. A placeholder keeps clients that still connect to this cluster from creating a
+ * new queue. The group's pointers are invalid afterwards. A reply must wait for broker_barrier().
+ * Returns ST_RANGE, and changes nothing, if the cluster has run out of queue numbers. */
+enum status broker_finish_move(struct broker *b,
+                               const struct fence_group *group) MUST_USE;
+
+/* --- Private to src/broker --- */
+
+/* Returns true if the queue or topic with this stored name exists and is fenced. */
+bool fence_blocks_name(const struct state *s, struct slice name);
+/* Schedules fence_step() if the queue's fence has closed and the queue is not yet settled. */
+void fence_schedule(struct broker *b, struct leader_queue *lq);
+/* Writes some of the queue's durability-0 messages to the log when TIMER_FENCE fires. */
+void fence_step(struct broker *b, struct leader_queue *lq);
+/* If the due timer would change the messages or producers of a fenced queue, sets the timer again
+ * and returns true. */
+bool fence_postpones(struct broker *b, struct timer *timer);
+
+#endif
