@@ -180,6 +180,10 @@ enum broken {
     BROKEN_SHARED_LOSS,
     BROKEN_NODE_LOSS,
 
+    /* The mutants of tests/sim/client_move.c. */
+    BROKEN_FENCE_SEND,
+    BROKEN_FENCE_TIMERS,
+
     /* The mutants of tests/sim/checker_selective.c. */
     BROKEN_SELECTOR,
     BROKEN_EXCLUSION,

@@ -70,7 +70,7 @@ dispatch_operate(struct sim *s)
 void
 dispatch_check_delivery(struct sim *s, const struct message *m)
 {
-    if (m->queue->is_paused)
+    if (!queue_delivers(m->queue))
         sim_violation(s, "queue-paused: a message of %s is delivered", m->queue->name);
     if (strcmp(m->queue->name, LINKS_QUEUE) == 0 &&
         message_attempts(m) >= LINKS_DELIVERIES && m->delivery.shared_losses == 0)

@@ -407,6 +407,7 @@ checker_finish(struct checker *k, struct sim *s)
     topics_finish(s, replica_state(leader->replica));
     bound_finish(s, replica_state(leader->replica));
     ledger_finish(s, replica_state(leader->replica));
+    move_finish(s, replica_state(leader->replica));
     deep_finish(s, replica_state(leader->replica));
     check_messages(k, s, q);
     for (uint64_t key = 1; key <= checker_count(k); key++)

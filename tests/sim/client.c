@@ -150,6 +150,8 @@ take_api_reply(struct sim *s, struct sim_client *c, const struct api_request *re
 {
     if (c->kind == CLIENT_TOPIC)
         topics_got(s, c, reply);
+    else if (c->kind == CLIENT_MOVE)
+        move_got(s, c, reply);
     else if (c->kind == CLIENT_BOUND)
         bound_got(s, c, reply);
     else if (c->kind == CLIENT_BACKLOG)
@@ -217,7 +219,8 @@ must_avoid_sync(const struct sim *s, const struct sim_client *c)
 {
     bool needs_sync = c->kind == CLIENT_LEDGER || c->kind == CLIENT_PULL ||
                       c->kind == CLIENT_LINK || c->kind == CLIENT_TOPIC ||
-                      c->kind == CLIENT_BACKLOG || c->kind == CLIENT_BOUND;
+                      c->kind == CLIENT_BACKLOG || c->kind == CLIENT_BOUND ||
+                      c->kind == CLIENT_MOVE;
     return needs_sync && sim_durability(s, 2) < 2;
 }
 
@@ -245,6 +248,8 @@ wake(struct sim *s, struct sim_client *c)
         links_wake(s, c);
     } else if (c->kind == CLIENT_TOPIC) {
         topics_wake(s, c);
+    } else if (c->kind == CLIENT_MOVE) {
+        move_wake(s, c);
     } else if (c->kind == CLIENT_BOUND) {
         bound_wake(s, c);
     } else if (client_is_of_ledger(c)) {
@@ -344,6 +349,12 @@ sim_clients_open(struct sim *s)
     }
     if (s->options.world / 2 % 2 == 0)
         open_ledger(s);
+    if (move_is_simulated(s))
+        s->move = move_world_new();
+    for (int i = 0; s->move != NULL && i < 3; i++) {
+        s->clients[s->client_count].is_move_operator = i == 0;
+        open_one(s, CLIENT_MOVE);
+    }
     deep_open(s);
     for (int i = 0; i < 3; i++) {
         s->clients[s->client_count].deep.is_publisher = i == 0;

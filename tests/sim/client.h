@@ -29,6 +29,7 @@ enum client_kind {
     CLIENT_BOUND,
     CLIENT_LEDGER, /* A coordinator of transactions. */
     CLIENT_LEDGER_LINK,
+    CLIENT_MOVE,
 };
 
 enum op_kind {
@@ -86,6 +87,7 @@ struct sim_client {
     bool is_gone; /* True if the client has left permanently. */
     /* True if the subscriber has started a new session since publishing stopped. */
     bool is_fresh;
+    bool is_move_operator; /* True for the CLIENT_MOVE that changes the fence. */
     uint32_t window;
     struct sim_conn *conn; /* NULL while disconnected. */
     struct op ops[CLIENT_OPS];
@@ -205,5 +207,16 @@ void subscriber_away(struct sim *s, struct sim_client *c);
 /* A flag in the number of an EVENT_CLIENT, which makes the client settle a message. */
 /* The low bits are the checker's serial number of the message. */
 #define CLIENT_SETTLES (UINT64_C(1) << 62)
+
+/* --- Moves to another cluster: client_move.c --- */
+
+/* Returns true if this run has a queue that moves. */
+bool move_is_simulated(const struct sim *s);
+/* Allocates the state of that simulation. The caller frees it with mem_free(). */
+struct move_world *move_world_new(void);
+void move_wake(struct sim *s, struct sim_client *c);
+void move_got(struct sim *s, struct sim_client *c, const struct api_request *reply);
+/* Checks the final state, if the run has a queue that moves. */
+void move_finish(struct sim *s, const struct state *state);
 
 #endif

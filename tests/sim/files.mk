@@ -29,6 +29,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/client_bindings.c \
 	tests/sim/client_copy.c \
 	tests/sim/client_links.c tests/sim/links.h \
+	tests/sim/client_move.c \
 	tests/sim/client_producer.c \
 	tests/sim/client_publish.c \
 	tests/sim/client_pull.c \
@@ -93,7 +94,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=gateway_leader_tick,--wrap=broker_pause_origin,--wrap=channel_first_unsent \
 	-Wl,--wrap=api_new_release,--wrap=message_return \
 	-Wl,--wrap=dispatch,--wrap=ack_timeouts_expire,--wrap=isolation_requeue_lost,--wrap=session_end_link \
-	-Wl,--wrap=broker_close_origin \
+	-Wl,--wrap=broker_close_origin,--wrap=fence_postpones,--wrap=api_handle \
 	-Wl,--wrap=selective_set_selector,--wrap=selective_exclude,--wrap=selective_restore_groups \
 	-Wl,--wrap=waiting_report_all \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=publish_one \

@@ -508,6 +508,13 @@ static const struct mutant mutants[] = {
     {.name = "node-loss",
      .what = "the loss of a node uses up delivery attempts",
      .broken = BROKEN_NODE_LOSS},
+    /* The mutants of the fence of a moving queue. */
+    {.name = "fence-send",
+     .what = "a fenced queue accepts a message",
+     .broken = BROKEN_FENCE_SEND},
+    {.name = "fence-timers",
+     .what = "an expired lease dead-letters a message of a fenced queue",
+     .broken = BROKEN_FENCE_TIMERS},
     /* The mutants of selective consumers. */
     {.name = "selector-lost",
      .what = "a reattached link loses its selector",

@@ -26,7 +26,7 @@
 #include "rpc/rpc.h"
 
 #define SIM_NODES_MAX   5
-#define SIM_CLIENTS_MAX 38
+#define SIM_CLIENTS_MAX 41
 #define SIM_ELECTION_MS 300
 #define SIM_SAVED_SECS  2 /* The queue's setting saved-session-timeout-secs. */
 /* The maximum delay on a slow peer link (link.c), and so the maximum age of a node's
@@ -308,6 +308,7 @@ struct sim {
     struct news *news;
     /* The state of the checks of bound queues (bindings.h). A run has either this or `news`. */
     struct bound *bound;
+    struct move_world *move; /* NULL unless a queue moves (client_move.c). */
     struct ledger
         *ledger; /* The transactions (transactions.h), or NULL if the run has none. */
     struct deep *deep; /* The messages of the backlog clients (backlog.h). */

@@ -277,6 +277,7 @@ close_world(struct sim *s)
     pull_free(s);
     mem_free(s->linked);
     mem_free(s->news);
+    mem_free(s->move);
     mem_free(s->bound);
     mem_free(s->ledger);
     mem_free(s->deep);
