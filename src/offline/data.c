@@ -177,7 +177,8 @@ print_verdict(const struct disk_verdict *v, const struct log_trial *trial)
                      (const char *)failures.data);
     bytes_fini(&failures);
     if (v->status != ST_OK)
-        (void)printf("damaged: %s\n", v->error.text);
+        (void)printf("%s: %s\n", v->status == ST_VERSION ? "unsupported" : "damaged",
+                     v->error.text);
     else if (v->damaged_files > 0)
         (void)printf("damaged, but the node can start without the damaged files\n");
     else

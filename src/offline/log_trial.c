@@ -4,6 +4,7 @@
 #include "base/assert_hook.h"
 #include "base/mem.h"
 #include "base/now.h"
+#include "queue/format_version.h"
 #include "queue/record_skip.h"
 #include "queue/snapshot_write.h"
 #include "raft/disk/snapshot_read.h"
@@ -23,7 +24,9 @@
 /* The result that a child passes to its parent through shared memory. */
 struct child_report {
     bool is_finished;
-    bool has_failures; /* True if the parent or any child has found a failing record. */
+    /* True if the parent or any child has found a failing record or an unsupported format
+     * version. */
+    bool has_failures;
     /* failed.index is 0 unless applying an entry failed. */
     struct apply_position failed;
     char reason[TRIAL_REASON_BYTES];
@@ -184,6 +187,9 @@ before_record_cb(void *ctx, const struct entry_reader *next)
     }
 }
 
+/* Applies the entries from a->next_index to last_index. Returns ST_IO if an entry cannot be
+ * read. Returns ST_VERSION after an entry that raises the format version above the
+ * supported one, because later records could then be mistaken for corrupt ones. */
 static enum status
 apply_through(struct applier *a, uint64_t last_index)
 {
@@ -202,6 +208,12 @@ apply_through(struct applier *a, uint64_t last_index)
         else
             state_skip(a->state, entry->index);
         blob_put(entry->blob);
+        if (!state_is_readable(a->state)) {
+            char needs[FORMAT_VERSION_TEXT_BYTES];
+            format_version_describe_unsupported(a->state->format_version, needs);
+            (void)snprintf(a->error->text, sizeof a->error->text, "%s", needs);
+            return ST_VERSION;
+        }
     }
     return ST_OK;
 }
@@ -240,9 +252,9 @@ static void __attribute__((noreturn)) run_child(struct applier *a)
     assert_hook_set(child_failed_cb, a);
     for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++)
         (void)signal(faults[i], child_signal_cb);
-    a->report->is_finished =
-        apply_through(a, disk_entries_info(a->entries)->last_index) == ST_OK;
-    a->report->has_failures = a->trial->failure_count > 0;
+    enum status st = apply_through(a, disk_entries_info(a->entries)->last_index);
+    a->report->is_finished = st == ST_OK || st == ST_VERSION;
+    a->report->has_failures = a->trial->failure_count > 0 || st == ST_VERSION;
     _exit(0);
 }
 
@@ -376,9 +388,12 @@ load_state(struct applier *a, const char *dir, uint64_t snapshot_index)
     if (st == ST_OK)
         return ST_OK;
     a->trial->is_snapshot_corrupt = st == ST_CORRUPT;
-    (void)snprintf(a->error->text, sizeof a->error->text,
-                   "the snapshot up to entry %" PRIu64 " cannot be loaded: %s",
-                   snapshot_index, status_name(st));
+    (void)snprintf(
+        a->error->text, sizeof a->error->text,
+        "the snapshot up to entry %" PRIu64 " cannot be loaded: %s", snapshot_index,
+        st == ST_VERSION
+            ? "it was written by a newer version of Holdfast; upgrade this node"
+            : status_name(st));
     return st == ST_CORRUPT || st == ST_VERSION ? st : ST_IO;
 }
 
@@ -408,7 +423,7 @@ log_trial_run(struct log_trial *trial,
     /* Each iteration skips one more record, so the size of the log bounds this loop. */
     while (st == ST_OK && (st = try_remaining(&a)) == ST_OK && !a.report->is_finished)
         st = skip_failed(&a);
-    /* The last child marked records as skipped only in its own memory, so apply the
+    /* The last child marked records as skipped and wrote error texts only in its own memory, so apply the
      * same entries again in the parent. */
     if (st == ST_OK && a.report->has_failures)
         st = apply_through(&a, disk_entries_info(entries)->last_index);
