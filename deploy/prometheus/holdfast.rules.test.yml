@@ -19,6 +19,7 @@ tests:
             exp_annotations:
               summary: Tenant shop keeps exceeding max-links
               description: Its requests are being rejected. holdfastctl key show shows the usage of an access key, and holdfastctl key set raises its quotas.
+              runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-quota-is-exceeded
 
   - name: failing deliveries raise one alert that survives a change of the cause and of the leader
     interval: 15s
@@ -42,6 +43,7 @@ tests:
             exp_annotations:
               summary: Deliveries from queue jobs are failing and nothing is acknowledged
               description: "Latest cause: retried. holdfastctl problems shows the consumer's failure reason. Check the consumers' logs, and run holdfastctl queue pause jobs to save the messages' attempts."
+              runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#deliveries-are-failing
       - eval_time: 90s
         alertname: HoldfastDeliveriesFailing
         exp_alerts:
@@ -49,4 +51,5 @@ tests:
             exp_annotations:
               summary: Deliveries from queue jobs are failing and nothing is acknowledged
               description: "holdfastctl problems shows the consumer's failure reason. Check the consumers' logs, and run holdfastctl queue pause jobs to save the messages' attempts."
+              runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#deliveries-are-failing
       - {eval_time: 5m, alertname: HoldfastDeliveriesFailing, exp_alerts: []}
