@@ -86,6 +86,14 @@ void backup_hex(const uint8_t *bytes, size_t size, char *out);
  * offsets of their segments. Returns EXIT_FAILED if a section is corrupt, or if the file
  * header announces an archive section that is missing. */
 int backup_read_segments(const struct backup_options *o, struct loaded_backup *l);
+/* Returns the offset of a segment's data in the backup file, or 0 if the backup lacks it. */
+uint64_t backup_segment_offset(const struct loaded_backup *l,
+                               enum store_kind kind,
+                               struct segment_name name);
+/* Returns the index, in the manifest of topic q, of the first segment to restore. An archive cannot
+ * have gaps, so the restored archive starts after the newest segment that the backup lacks. */
+uint32_t backup_first_archive_segment(const struct loaded_backup *l,
+                                      const struct queue *q);
 /* Returns the number of bytes of topic q's archive that a restore would recover. */
 uint64_t backup_archive_bytes(const struct loaded_backup *l, const struct queue *q);
 /* Returns EXIT_FAILED if the backup lacks a backlog segment that its state lists. */

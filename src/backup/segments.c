@@ -202,11 +202,17 @@ backup_check_backlog(const struct backup_options *o, const struct loaded_backup 
     return EXIT_DONE;
 }
 
-/* Returns the index, in the topic's manifest, of the first segment to restore. An
- * archive cannot have gaps, so the restored archive starts after the newest segment
- * that the backup lacks. */
-static uint32_t
-first_carried(const struct loaded_backup *l, const struct queue *q)
+uint64_t
+backup_segment_offset(const struct loaded_backup *l,
+                      enum store_kind kind,
+                      struct segment_name name)
+{
+    const struct carried *carried = find(l, kind, name);
+    return carried == NULL ? 0 : carried->offset;
+}
+
+uint32_t
+backup_first_archive_segment(const struct loaded_backup *l, const struct queue *q)
 {
     uint32_t first = q->topic->count;
     while (first > 0 &&
@@ -220,7 +226,7 @@ uint64_t
 backup_archive_bytes(const struct loaded_backup *l, const struct queue *q)
 {
     const struct topic *t = q->topic;
-    uint32_t first = first_carried(l, q);
+    uint32_t first = backup_first_archive_segment(l, q);
     return first == t->count ? 0 : t->end.position - t->segments[first].start.position;
 }
 
@@ -289,7 +295,7 @@ backup_restore_segments(const struct backup_options *o, struct loaded_backup *l)
     int code = EXIT_DONE;
     LIST_FOREACH (node, &l->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        uint32_t missing = q->topic == NULL ? 0 : first_carried(l, q);
+        uint32_t missing = q->topic == NULL ? 0 : backup_first_archive_segment(l, q);
         if (missing > 0)
             topic_trim(l->state, q, missing);
     }

@@ -14,6 +14,8 @@ struct backup_options {
     const char *name;  /* The name to use in messages, or NULL to use file. */
     const char *queue; /* The only queue to keep, or NULL for all queues. */
     const char *to;    /* The output file of backup_extract(). */
+    /* The queue's name in the output of backup_export(), or NULL to keep its name. */
+    const char *new_name;
     /* If true, backup_extract() omits the secrets of access keys. */
     bool has_no_secrets;
     /* The configuration of the node for backup_restore(). */

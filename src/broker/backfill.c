@@ -295,6 +295,7 @@ struct step {
     struct cursor cursor;
     struct bytes messages;
     uint32_t count;
+    struct uuid last_id; /* The id of the last message in `messages`. */
     /* True if the step reached a message after the replay's time range. */
     bool is_past;
 };
@@ -387,6 +388,10 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
     if (!step->is_dry) {
         if (!has_capacity(step->capacity))
             return false;
+        /* An imported archive can repeat an id, but one record must not add an id twice. */
+        if (step->count > 0 && uuid_compare(&publish->id, &step->last_id) <= 0)
+            return false;
+        step->last_id = publish->id;
         struct uuid id = subscription_copy_id(step->sub, &publish->id);
         if (must_wait_for(f, &id)) {
             f->awaited = id;

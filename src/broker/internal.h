@@ -139,6 +139,8 @@ struct leader_queue {
     struct timer timers[LEADER_QUEUE_TIMERS];
     /* The runner of each kind of task, or NULL if no task of that kind is running. */
     struct task_runner *task_runners[TASK_KINDS];
+    /* The received beginning of the next frame of an import (broker/import.h). */
+    struct bytes import_pending;
     /* The state of the queue's subscriptions that are catching up (broker/backfill.h). */
     struct list catch_ups;
     /* For a topic, `matches` caches which subscriptions' filters match one message.

@@ -10,6 +10,7 @@
 #include "broker/delay.h"
 #include "broker/expiry.h"
 #include "broker/fence.h"
+#include "broker/import.h"
 #include "broker/internal.h"
 #include "broker/lease.h"
 #include "broker/producer.h"
@@ -87,6 +88,7 @@ leader_queue_new(struct broker *b, struct queue *q)
         if (x->is_link)
             selective_restore_groups(b, consumer_of(x));
     }
+    import_reserve_orders(q);
     pager_queue_init(b, lq);
     delays_begin(b, lq);
     sessions_schedule(b, lq);
@@ -133,6 +135,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
         timer_cancel(b, &lq->timers[kind]);
     if (list_is_linked(&lq->in_dirty))
         list_remove(&lq->in_dirty);
+    bytes_fini(&lq->import_pending);
     q->leader = NULL;
     mem_free(lq);
 }

@@ -15,6 +15,7 @@
 #include "broker/client.h"
 #include "broker/dead_letters.h"
 #include "broker/dispatch.h"
+#include "broker/import.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/outbox.h"
@@ -245,6 +246,8 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
         b, leader_queue_of(q)); /* Records the end of each task in the audit log. */
     if (dlq != NULL)
         task_runners_cancel(b, leader_queue_of(dlq));
+    import_cancel(b, q);
+    import_cancel(b, dlq);
     delete_queue(b, q);
     if (dlq != NULL)
         delete_queue(b, dlq);

@@ -124,7 +124,7 @@ task_runners_begin(struct broker *b, struct leader_queue *lq)
 {
     for (enum task_kind kind = 0; kind < TASK_KINDS; kind++) {
         const struct queue_task *task = task_running(lq->queue, kind);
-        if (task != NULL)
+        if (task != NULL && kind != TASK_IMPORT) /* A client drives an import. */
             task_runner_new(b, lq, task);
     }
 }
@@ -176,7 +176,7 @@ broker_cancel_task(struct broker *b, const struct queue *q, const struct uuid *i
 {
     assert(b->is_leading);
     const struct queue_task *task = task_by_id(q, id);
-    if (task == NULL || task->state != TASK_RUNNING)
+    if (task == NULL || task->state != TASK_RUNNING || task->kind == TASK_IMPORT)
         return FAILURE_NO_TASK;
     end(b, leader_queue_of(q)->task_runners[task->kind], TASK_CANCELLED, 0);
     return 0;

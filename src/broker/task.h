@@ -64,7 +64,8 @@ unsigned broker_start_task(struct broker *b,
  * scan_range(). */
 enum status broker_prepare_redrive(struct broker *b, const struct queue *q) MUST_USE;
 /* Cancels a running task. Messages that were already moved are not moved back. Returns
- * FAILURE_NO_TASK if no such task is running. */
+ * FAILURE_NO_TASK if no such task is running, or if the task is an import, which only deleting its
+ * queue cancels. */
 unsigned broker_cancel_task(struct broker *b,
                             const struct queue *q,
                             const struct uuid *id) MUST_USE;

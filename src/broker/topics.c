@@ -19,10 +19,10 @@
 
 #define SUFFIX_BYTES (sizeof SUBSCRIPTION_DLQ_SUFFIX - 1)
 
-/* Checks that count more queues are allowed and that spec is valid. Returns 0 or an
- * error code. */
-static unsigned
-check(const struct broker *b, const struct queue_spec *spec, uint32_t count)
+unsigned
+topics_check_queue(const struct broker *b,
+                   const struct queue_spec *spec,
+                   uint32_t count)
 {
     assert(b->is_leading);
     if (b->state->queue_count + count > LIMIT_QUEUES ||
@@ -42,7 +42,7 @@ broker_create_topic(struct broker *b, const struct queue_spec *spec)
     char name[STORED_NAME_BYTES + 1];
     struct queue_spec stored = *spec;
     stored.name = name_of_topic(spec->name, name);
-    unsigned code = check(b, &stored, 1);
+    unsigned code = topics_check_queue(b, &stored, 1);
     if (code != 0)
         return code;
     struct record record;
@@ -231,6 +231,44 @@ broker_bind(struct broker *b,
 }
 
 unsigned
+topics_import_binding(struct broker *b,
+                      const struct queue *topic,
+                      const struct subscription_fields *from)
+{
+    struct record record;
+    struct subscription_fields *fields = &record.subscription;
+    unsigned code =
+        plan_subscription(b, topic, from->queue, &from->options, 0, &record);
+    if (code != 0)
+        return code;
+    if (state_queue_by_name(b->state, from->queue) == NULL &&
+        !from->options.outlives_queue)
+        return FAILURE_NO_QUEUE;
+    const struct topic *t = topic->topic;
+    uint64_t from_ms = from->position.from_ms;
+    bool is_behind =
+        from_ms != 0 && from_ms <= t->last_ms && topic_archive_bytes(t) > 0;
+    fields->position = (struct subscription_position){
+        .is_paused = from->position.is_paused,
+        .is_behind = is_behind || from->position.is_paused,
+        .cursor = is_behind ? topic_seek(t, from_ms) : t->end,
+        .from_ms = is_behind ? from_ms : 0,
+    };
+    /* SNS clients refer to a subscription by its id, which contains the slot. */
+    bool is_slot_free = true;
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        is_slot_free = is_slot_free && t->subscriptions[i]->fields.slot != from->slot;
+    if (is_slot_free) {
+        fields->slot = from->slot;
+        fields->id = from->id;
+    }
+    fields->owner = from->owner;
+    fields->account = from->owner.size > 0 ? account_id_of_key(from->owner) : 0;
+    audit_subscribe(b, store(b, &record), false);
+    return 0;
+}
+
+unsigned
 broker_set_subscription(struct broker *b,
                         const struct subscription *sub,
                         const struct subscription_options *options)
@@ -347,7 +385,8 @@ broker_create_subscription(struct broker *b, const struct subscription_spec *spe
     struct queue_spec queue = spec->queue;
     struct record subscribe;
     struct record dedicate;
-    unsigned code = name_is_topic(queue.name) ? FAILURE_NAME : check(b, &queue, 1);
+    unsigned code =
+        name_is_topic(queue.name) ? FAILURE_NAME : topics_check_queue(b, &queue, 1);
     if (code != 0)
         return code;
     if (queue.name.size + SUFFIX_BYTES > LIMIT_QUEUE_NAME_BYTES)
@@ -357,7 +396,7 @@ broker_create_subscription(struct broker *b, const struct subscription_spec *spe
     if (code != 0)
         return code;
     struct queue_spec dlq = spec_of_dlq(&queue, dlq_name);
-    code = check(b, &dlq, 2);
+    code = topics_check_queue(b, &dlq, 2);
     if (code != 0)
         return code;
     batch_pin(b);

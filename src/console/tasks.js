@@ -9,7 +9,7 @@ const RECENT = 2 * MINUTE;
 const MAX_LISTED = 200;
 
 /** The labels of the task kinds that are listed. Dry runs are omitted because they only count messages. */
-export const TASK_KINDS = { redrive: "Retry", move: "Move", replay: "Replay" };
+export const TASK_KINDS = { redrive: "Retry", move: "Move", replay: "Replay", import: "Import" };
 
 const isReal = (task) => task.kind in TASK_KINDS;
 const isRunning = (task) => task.state === "running";

@@ -14,6 +14,7 @@
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/format_version.h"
+#include "queue/import.h"
 #include "queue/message_history.h"
 #include "queue/metadata.h"
 #include "queue/producer.h"
@@ -315,6 +316,15 @@ apply_in_queue(struct state *s,
         break;
     case RECORD_FEED:
         subscription_feed(s, record, now_ms, NULL, NULL);
+        break;
+    case RECORD_IMPORT_MESSAGE:
+        (void)import_message(s, q, &record->import);
+        break;
+    case RECORD_IMPORT_PUBLISHED:
+        import_published(s, q, &record->published);
+        break;
+    case RECORD_TOPIC_POSITION:
+        topic_set_position(s, q->topic, &record->position);
         break;
     case RECORD_PAGE_OUT:
         backlog_apply_page_out(s, q, &record->page_out);

@@ -500,6 +500,12 @@ claim_id(const struct queue *q, struct message *stored)
     return true;
 }
 
+struct message *
+backlog_make_resident(struct state *s, struct queue *q, struct stored_message *stored)
+{
+    return claim_id(q, &stored->message) ? make_resident(s, q, stored) : NULL;
+}
+
 void
 backlog_page_in(struct state *s,
                 struct queue *q,
@@ -514,10 +520,8 @@ backlog_page_in(struct state *s,
     assert(fault == NULL && "the PAGE_IN record does not match its segment");
     install(s, q, &update);
     while (stored_message_next(&rest, page->segment, &stored) == ST_OK) {
-        if (!claim_id(q, &stored.message))
-            continue;
-        struct message *m = make_resident(s, q, &stored);
-        if (resident_cb != NULL)
+        struct message *m = backlog_make_resident(s, q, &stored);
+        if (m != NULL && resident_cb != NULL)
             resident_cb(ctx, m);
     }
 }

@@ -19,6 +19,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/events.c src/queue/events.h \
 	src/queue/fence.c src/queue/fence.h \
 	src/queue/format_version.c src/queue/format_version.h \
+	src/queue/import.c src/queue/import.h \
 	src/queue/index.c src/queue/index.h \
 	src/queue/keys.c src/queue/keys.h \
 	src/queue/leased.c src/queue/leased.h \

@@ -339,6 +339,9 @@ struct queue {
     void *leader;
 };
 
+/* Returns true if an import (broker/import.h) has created the queue and has not yet finished. */
+bool queue_is_importing(const struct queue *q);
+
 /* Returns the body, borrowed from the message. */
 struct slice message_body(const struct message *m);
 
@@ -373,11 +376,12 @@ message_shared_bytes(const struct message *m)
 }
 
 /* Returns true if neither clients nor the leader's timers may change the queue's messages
- * (broker/fence.h). */
+ * (broker/fence.h), because the queue is moving or is being imported. */
 static inline bool
 queue_is_fenced(const struct queue *q)
 {
-    return q->fence.phase >= FENCE_CLOSED;
+    return q->fence.phase >= FENCE_CLOSED ||
+           (q->tasks != NULL && queue_is_importing(q));
 }
 
 /* Returns false if an operator has paused the queue, or if it is moving to another cluster. */

@@ -10,6 +10,7 @@
 #include "queue/backlog_internal.h"
 #include "queue/events.h"
 #include "queue/fence.h"
+#include "queue/import.h"
 #include "queue/record_check.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
@@ -80,6 +81,9 @@ record_type_name(enum record_type type)
         [RECORD_MATCHES] = "matches",
         [RECORD_DAILY_TASKS] = "daily-tasks",
         [RECORD_QUEUE_DEDICATE] = "queue-dedicate",
+        [RECORD_IMPORT_MESSAGE] = "import-message",
+        [RECORD_IMPORT_PUBLISHED] = "import-published",
+        [RECORD_TOPIC_POSITION] = "topic-position",
     };
     return type < RECORD_TYPE_COUNT && names[type] != NULL ? names[type] : "unknown";
 }
@@ -385,6 +389,11 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         bytes_put_u64(out, record->feed.order);
         bytes_put_u32(out, record->feed.count);
         bytes_put_slice(out, record->feed.messages);
+        break;
+    case RECORD_IMPORT_MESSAGE:
+    case RECORD_IMPORT_PUBLISHED:
+    case RECORD_TOPIC_POSITION:
+        import_record_put(out, record);
         break;
     case RECORD_PAGE_OUT:
         record_page_out_put(out, &record->page_out);
@@ -828,6 +837,11 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         return ST_OK;
     case RECORD_FEED:
         get_feed(r, &record->feed);
+        return ST_OK;
+    case RECORD_IMPORT_MESSAGE:
+    case RECORD_IMPORT_PUBLISHED:
+    case RECORD_TOPIC_POSITION:
+        import_record_get(r, record);
         return ST_OK;
     case RECORD_PAGE_OUT:
         record_page_out_get(r, &record->page_out);

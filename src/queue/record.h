@@ -64,6 +64,9 @@ struct record {
          * bytes. */
         struct slice matches;
         struct daily_tasks daily_tasks;
+        struct record_import import;
+        struct record_published published;
+        struct record_topic_position position;
         struct record_page_out page_out;
         struct record_page_in page_in;
         struct slice segments; /* For SEGMENT_DROP, the segment ids of 8 bytes each. */

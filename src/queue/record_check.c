@@ -9,6 +9,7 @@
 #include "queue/envelope.h"
 #include "queue/events.h"
 #include "queue/fence.h"
+#include "queue/import.h"
 #include "queue/message_history.h"
 #include "queue/metadata.h"
 #include "queue/subscription.h"
@@ -130,7 +131,7 @@ record_task_is_valid(const struct queue_task *task)
            is_number(task->total) && task->reasons < 1u << DEAD_REASONS &&
            task->key_size <= sizeof task->key && task->text_size <= sizeof task->text &&
            memchr(task->target_name, '\0', sizeof task->target_name) != NULL &&
-           (!task_is_replay(task->kind) || is_cursor(task->cursor));
+           (!task_has_cursor(task->kind) || is_cursor(task->cursor));
 }
 
 static bool
@@ -362,6 +363,10 @@ fields_are_valid(const struct record *record)
         return record->daily_tasks.day > 0;
     case RECORD_FEED:
         return feed_is_valid(&record->feed);
+    case RECORD_IMPORT_MESSAGE:
+    case RECORD_IMPORT_PUBLISHED:
+    case RECORD_TOPIC_POSITION:
+        return import_record_is_valid(record);
     case RECORD_PAGE_OUT:
         return record_page_out_is_valid(&record->page_out);
     case RECORD_PAGE_IN:

@@ -88,6 +88,10 @@ enum record_type {
     RECORD_METADATA_SET = 64, /* Replaces a queue's tags and stored attributes. */
     /* Turns a queue that the same log entry created into a dedicated queue. */
     RECORD_QUEUE_DEDICATE = 68,
+    RECORD_IMPORT_MESSAGE = 69, /* Adds a message from another cluster or a backup. */
+    /* Adds an imported deduplication id, or a publish of an imported producer. */
+    RECORD_IMPORT_PUBLISHED = 70,
+    RECORD_TOPIC_POSITION = 71, /* Sets the sequence number of an imported topic. */
     RECORD_QUEUE_FENCE = 75, /* Replaces a queue's fence (queue/fence.h). */
     RECORD_TYPE_COUNT
 };
@@ -115,6 +119,31 @@ struct record_producer {
     uint64_t used_ms;
     uint64_t forgotten;
     uint64_t account; /* Used only if the record creates the producer. */
+};
+
+/* The fields of IMPORT_MESSAGE (queue/import.h). */
+struct record_import {
+    /* The next two fields replace those of the stored message. */
+    uint64_t order;
+    uint32_t source_queue;
+    uint64_t segment;    /* The segment id that the stored message's checksum covers. */
+    struct slice stored; /* One stored message (queue/stored_message.h). */
+};
+
+/* The fields of IMPORT_PUBLISHED, with which a queue recognizes the retry of an earlier publish. */
+struct record_published {
+    struct uuid id; /* The id of the published message. */
+    uint64_t received_ms;
+    uint64_t producer;  /* The number of the producer (queue/producer.h). */
+    uint64_t seq;       /* The sequence number of the publish in its producer, or 0. */
+    struct slice dedup; /* The deduplication id, or empty. */
+};
+
+/* The fields of TOPIC_POSITION. struct topic (queue/topic.h) explains the times. */
+struct record_topic_position {
+    uint64_t sequence; /* The sequence number of the topic's next message. */
+    uint64_t last_ms;
+    uint64_t since_ms;
 };
 
 struct record_queue_create {
@@ -302,6 +331,8 @@ enum task_kind {
     TASK_REPLAY, /* Delivers archived messages again. */
     /* Counts the messages that a replay would deliver, without delivering them. */
     TASK_DRY_REPLAY,
+    /* Fills a new queue or topic with data that a client sends (broker/import.h). */
+    TASK_IMPORT,
     TASK_KINDS
 };
 
@@ -337,7 +368,9 @@ struct queue_task {
     uint64_t before_ms;
     /* For a replay, messages that were accepted before this time are skipped. */
     uint64_t from_ms;
-    struct cursor cursor; /* For a replay, the progress in the archive. */
+    /* For a replay, the progress in the archive. For an import, cursor.position is the offset in
+     * the import stream, and cursor.sequence is a hash that identifies that stream. */
+    struct cursor cursor;
     uint32_t topic; /* For a replay, the queue number of the topic. Otherwise 0. */
     /* `reasons` and `key` select messages by dead-letter reason and message key, as in
      * struct record_bulk. */

@@ -132,6 +132,24 @@ decode_contents(struct reader *r, struct stored_message *stored)
 }
 
 enum status
+stored_message_decode(struct slice encoded,
+                      uint64_t segment,
+                      struct stored_message *ret_stored)
+{
+    struct reader r = reader_of(encoded);
+    if (encoded.size < MIN_BYTES || read_u32(&r) != encoded.size)
+        return ST_CORRUPT;
+    ret_stored->encoded = encoded;
+    ret_stored->offset = read_u32(&r);
+    ret_stored->number = read_u32(&r);
+    uint32_t crc = read_u32(&r);
+    return decode_contents(&r, ret_stored) &&
+                   crc == header_crc(segment, encoded, ret_stored->body)
+               ? ST_OK
+               : ST_CORRUPT;
+}
+
+enum status
 stored_message_next(struct slice *bytes,
                     uint64_t segment,
                     struct stored_message *ret_stored)
@@ -143,14 +161,8 @@ stored_message_next(struct slice *bytes,
         return ST_CORRUPT;
     if (size > bytes->size)
         return ST_AGAIN;
-    ret_stored->encoded = slice_of(bytes->data, size);
-    struct reader r = reader_of(ret_stored->encoded);
-    (void)read_u32(&r);
-    ret_stored->offset = read_u32(&r);
-    ret_stored->number = read_u32(&r);
-    uint32_t crc = read_u32(&r);
-    if (!decode_contents(&r, ret_stored) ||
-        crc != header_crc(segment, ret_stored->encoded, ret_stored->body))
+    if (stored_message_decode(slice_of(bytes->data, size), segment, ret_stored) !=
+        ST_OK)
         return ST_CORRUPT;
     *bytes = slice_of(bytes->data + size, bytes->size - size);
     return ST_OK;

@@ -59,6 +59,12 @@ enum status stored_message_next(struct slice *bytes,
                                 uint64_t segment,
                                 struct stored_message *ret_stored) MUST_USE;
 
+/* Decodes `encoded`, which must be exactly one stored message, like stored_message_next(). Also
+ * accepts a message that is too large to be paged out. Returns ST_CORRUPT on failure. */
+enum status stored_message_decode(struct slice encoded,
+                                  uint64_t segment,
+                                  struct stored_message *ret_stored) MUST_USE;
+
 /* Returns true if the body matches its CRC-32C. Any thread. */
 bool stored_message_is_intact(const struct stored_message *stored);
 

@@ -45,6 +45,12 @@ task_running(const struct queue *q, enum task_kind kind)
     return NULL;
 }
 
+bool
+queue_is_importing(const struct queue *q)
+{
+    return task_running(q, TASK_IMPORT) != NULL;
+}
+
 const struct queue *
 task_source(const struct state *s, const struct queue *q, enum task_kind kind)
 {
@@ -76,10 +82,9 @@ const char *
 task_kind_name(enum task_kind kind)
 {
     static const char *const names[] = {
-        [TASK_REDRIVE] = "redrive",
-        [TASK_MOVE] = "move",
-        [TASK_REPLAY] = "replay",
-        [TASK_DRY_REPLAY] = "dry-replay",
+        [TASK_REDRIVE] = "redrive", [TASK_MOVE] = "move",
+        [TASK_REPLAY] = "replay",   [TASK_DRY_REPLAY] = "dry-replay",
+        [TASK_IMPORT] = "import",
     };
     return names[kind];
 }
@@ -225,7 +230,7 @@ task_encode(struct bytes *out, const struct queue_task *task)
     bytes_put(out, task->key, task->key_size);
     bytes_put_text(out, task->target_name);
     bytes_put_u64(out, credential_pack(task->credential));
-    if (task_is_replay(task->kind)) {
+    if (task_has_cursor(task->kind)) {
         bytes_put_u64(out, task->from_ms);
         cursor_encode(out, task->cursor);
         bytes_put_u32(out, task->topic);
@@ -262,7 +267,7 @@ task_decode(struct reader *r, struct queue_task *ret_task)
         read_copy(r, task.target_name, name_size);
     }
     task.credential = credential_unpack(read_u64(r));
-    if (task_is_replay(task.kind)) {
+    if (task_has_cursor(task.kind)) {
         task.from_ms = read_u64(r);
         task.cursor = cursor_decode(r);
         task.topic = read_u32(r);

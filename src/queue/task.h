@@ -47,6 +47,13 @@ task_is_replay(enum task_kind kind)
     return kind == TASK_REPLAY || kind == TASK_DRY_REPLAY;
 }
 
+/* Returns true if tasks of this kind use queue_task.cursor. */
+static inline bool
+task_has_cursor(enum task_kind kind)
+{
+    return task_is_replay(kind) || kind == TASK_IMPORT;
+}
+
 /* Returns the queue from which a task of q moves messages. This is NAME.dlq for the
  * redrive of a dedicated queue, and q otherwise. */
 const struct queue *

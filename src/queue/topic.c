@@ -235,6 +235,29 @@ topic_record_damage(struct topic *t, const struct record_publish *publish)
         crc32c(0, publish->body.data, publish->body.size) ^ publish->fields.body_crc;
 }
 
+bool
+topic_position_fits(const struct topic *t, const struct record_topic_position *position)
+{
+    return t != NULL && t->subscription_count == 0 &&
+           (t->first == t->count ||
+            (position->sequence >= t->end.sequence && position->last_ms >= t->last_ms));
+}
+
+void
+topic_set_position(struct state *s,
+                   struct topic *t,
+                   const struct record_topic_position *position)
+{
+    assert(topic_position_fits(t, position) && "the record moves a topic backwards");
+    (void)undo_topic(s, t);
+    /* If the start of the imported archive was already trimmed, since_ms must not claim it. */
+    bool is_trimmed = topic_seek(t, 0).position > 0;
+    t->since_ms = min_u64(max_u64(position->since_ms, is_trimmed ? t->since_ms : 0),
+                          position->last_ms + 1);
+    t->end.sequence = position->sequence;
+    t->last_ms = position->last_ms;
+}
+
 static void
 remove_dropped(struct topic *t, uint32_t count)
 {

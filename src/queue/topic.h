@@ -127,6 +127,15 @@ void topic_publish(struct state *s,
                    const struct record_publish *publish,
                    void (*waits_cb)(void *ctx, struct message *m),
                    void *ctx);
+/* Returns true if topic_set_position() accepts the position. That requires a topic without
+ * subscriptions. If the topic has archived messages, the position must not be before their end.
+ * t may be NULL. */
+bool topic_position_fits(const struct topic *t,
+                         const struct record_topic_position *position);
+/* Applies a TOPIC_POSITION record. */
+void topic_set_position(struct state *s,
+                        struct topic *t,
+                        const struct record_topic_position *position);
 /* Removes the oldest count segments from the manifest. count is 1 to the number of
  * segments. */
 void topic_trim(struct state *s, struct queue *q, uint32_t count);

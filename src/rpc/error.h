@@ -302,6 +302,16 @@ enum failure_kind {
       QUOTA_TEXT("max-publish-bytes-rate", "Publish more slowly"))                     \
     X(FAILURE_QUOTA_ADMIN_JOBS, 677, FULL,                                             \
       QUOTA_TEXT("max-admin-jobs", "Wait for earlier commands to finish"))            \
+    /* Imports */ \
+    X(FAILURE_IMPORT_DATA, 679, REQUEST, \
+      "The imported data is invalid or incomplete. Delete the incomplete queue or " \
+      "topic, and check the backup with 'holdfastctl backup verify'.") \
+    X(FAILURE_IMPORT_VERSION, 680, CONFLICT, \
+      "The backup has a higher format version than this cluster. Upgrade the " \
+      "cluster and raise its format version first.") \
+    X(FAILURE_IMPORT_TIME, 681, CONFLICT, \
+      "The backup contains times that are more than an hour ahead of this cluster. " \
+      "Correct the clocks, and run the command again.") \
     /* Temporary queues, topic subscribers and client ids of AMQP */                   \
     X(FAILURE_CLIENT_ID, 690, REQUEST,                                                 \
       "Another connection with this access key has the same container id (the JMS "    \

@@ -12,12 +12,14 @@
  *   --data-repair DIR                  repair data that no other node can supply
  *   --backup-check FILE                verify a backup
  *   --backup-extract FILE TO               extract one queue or remove the secrets
+ *   --backup-export FILE --queue NAME  write the import stream of one queue
  *   --restore FILE --config FILE       create a data directory from a backup
  *
  * Operators use only the first three forms directly. holdfastctl runs the others for its
  * data, cluster, backup and restore commands. */
 #include "admin/args.h"
 #include "admin/openapi.h"
+#include "backup/export.h"
 #include "backup/verify.h"
 #include "base/assert_hook.h"
 #include "base/log.h"
@@ -54,6 +56,7 @@ static const char USAGE[] =
     "       holdfastd --config FILE --skip-record INDEX [--rejoin] [--yes] [--json]\n"
     "       holdfastd --backup-check FILE [--name NAME] [--json]\n"
     "       holdfastd --backup-extract FILE TO [--queue NAME] [--no-secrets]\n"
+    "       holdfastd --backup-export FILE --queue NAME [--as NAME]\n"
     "       holdfastd --restore FILE --config FILE [--queue NAME] [--json]\n"
     "       holdfastd --openapi\n"
     "       holdfastd --version\n";
@@ -69,6 +72,7 @@ struct arguments {
     bool is_repair;           /* True to repair data.dir, false to check it. */
     struct data_options data; /* data.dir is NULL unless a data command was given. */
     bool is_restore;
+    bool is_export;
     /* backup.file is NULL unless a backup command was given. */
     struct backup_options backup;
 };
@@ -85,6 +89,11 @@ parse_backup(int left, char **argv, struct arguments *a, int *ret_used)
         a->backup.file = argv[1];
         a->backup.to = argv[2];
         *ret_used = 3;
+    } else if (strcmp(argv[0], "--backup-export") == 0 && left > 1) {
+        a->backup.file = argv[1];
+        a->is_export = true;
+    } else if (strcmp(argv[0], "--as") == 0 && left > 1) {
+        a->backup.new_name = argv[1];
     } else if (strcmp(argv[0], "--no-secrets") == 0) {
         a->backup.has_no_secrets = true;
         *ret_used = 1;
@@ -104,6 +113,9 @@ parse_backup(int left, char **argv, struct arguments *a, int *ret_used)
 static bool
 has_valid_backup_arguments(const struct arguments *a)
 {
+    if (a->is_export || a->backup.new_name != NULL)
+        return a->is_export && a->backup.queue != NULL && a->backup.to == NULL &&
+               !a->is_restore && !a->backup.has_no_secrets && !a->data.is_json;
     if (a->backup.to != NULL)
         return (a->backup.queue != NULL || a->backup.has_no_secrets) && !a->is_restore;
     if (a->backup.has_no_secrets)
@@ -116,6 +128,8 @@ run_backup(struct arguments *a, const struct config *c)
 {
     a->backup.config = c;
     a->backup.is_json = a->data.is_json;
+    if (a->is_export)
+        return backup_export(&a->backup);
     if (a->is_restore)
         return backup_restore(&a->backup);
     return a->backup.to != NULL ? backup_extract(&a->backup) : backup_check(&a->backup);

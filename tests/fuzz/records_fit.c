@@ -396,6 +396,10 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_SUBSCRIPTION_SEEK:
     case RECORD_SUBSCRIPTION_DELETE:
         return fit_subscription(fit->state, q, record->type, &record->subscription);
+    case RECORD_TOPIC_POSITION:
+        return topic_position_fits(q->topic, &record->position);
+    case RECORD_IMPORT_MESSAGE: /* fuzz_import.c covers the next two types. */
+    case RECORD_IMPORT_PUBLISHED:
     case RECORD_MATCHES: /* A leader writes it only directly before a PUBLISH record. */
         return false;
     case RECORD_PAGE_OUT:

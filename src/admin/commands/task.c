@@ -86,6 +86,9 @@ command_put_task(struct command *command,
                  task_state_name(task->state), (unsigned long long)task->moved);
     if (task_is_replay(task->kind))
         put_replay(command, w, q, task);
+    else if (task->kind == TASK_IMPORT)
+        bytes_printf(text, " of %llu message%s imported into %s",
+                     (unsigned long long)task->total, plural(task->total), q->name);
     else
         bytes_printf(text, " of %llu message%s of queue %s %s%s%s",
                      (unsigned long long)task->total, plural(task->total), q->name,
@@ -175,6 +178,29 @@ handle_task_show(struct command *command)
         reply(command, q, task_by_id(q, &id));
 }
 
+/* Cancels a running import by deleting its queue, which therefore needs the admin permission. */
+static void
+cancel_import(struct command *command, const struct queue *q, struct queue_task task)
+{
+    struct broker *b = replica_broker(command->node->replica);
+    const struct queue *owner = queue_of_dlq(replica_state(command->node->replica), q);
+    const char *name = owner != NULL ? owner->name : q->name;
+    struct json_writer w;
+    uint64_t batch = 0;
+    if (!caller_require(command, ACCESS_ADMIN, name))
+        return;
+    task.state = TASK_CANCELLED;
+    task.ended_ms = broker_cluster_time_ms(b);
+    json_write_begin(&w, &command->json);
+    command_put_task(command, &w, NULL, q, &task);
+    bytes_printf(&command->text, ". %s is deleted", name);
+    enum status st = broker_delete_queue(b, slice_from_text(name), &batch);
+    if (st == ST_OK)
+        command_reply(command);
+    else
+        command_fail_status(command, st, "there is no such queue");
+}
+
 void
 handle_task_cancel(struct command *command)
 {
@@ -182,7 +208,9 @@ handle_task_cancel(struct command *command)
     const struct queue *q = find_task(command, &id);
     if (q == NULL || !caller_require(command, ACCESS_MANAGE, q->name))
         return;
-    if (broker_cancel_task(replica_broker(command->node->replica), q, &id) == 0)
+    if (task_by_id(q, &id) == task_running(q, TASK_IMPORT))
+        cancel_import(command, q, *task_by_id(q, &id));
+    else if (broker_cancel_task(replica_broker(command->node->replica), q, &id) == 0)
         reply(command, q, task_by_id(q, &id));
     else
         command_fail(command, EXIT_REFUSED, "the task has already ended: %s",

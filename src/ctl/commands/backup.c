@@ -1,6 +1,9 @@
 /* Implements backup, backup verify and restore. The node streams a backup, which is
  * written to FILE.partial, fsynced, verified and only then renamed to FILE. All work
- * that depends on the file format is delegated to holdfastd. */
+ * that depends on the file format is delegated to holdfastd.
+ *
+ * `backup -` copies the stream to standard output without verifying it. If the backup must be
+ * filtered first, the command creates it in a temporary directory and then copies it. */
 #include "base/json.h"
 #include "base/limits.h"
 #include "ctl/cli/exit.h"
@@ -14,10 +17,12 @@
 #include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <unistd.h>
 
+#define COPY_BYTES      (256u << 10)
 #define LINE_MAX_BYTES  (1u << 20)
 /* An upper bound on the size of the error reply that a node sends when it aborts a
  * backup. */
@@ -31,7 +36,9 @@ struct download {
      * removed. */
     char filtered[PATH_MAX];
     struct control_call call;
-    int fd;              /* The open partial file. */
+    int fd;            /* The open partial file, or standard output. */
+    bool is_quiet;     /* If true, the summary of the verified backup is not printed. */
+    struct bytes tail; /* The last ERROR_MAX_BYTES or fewer that were written. */
     struct bytes buffer; /* Received bytes that are not yet processed. */
     struct control_reply reply;
     struct progress progress;
@@ -41,15 +48,13 @@ struct download {
 /* --- reading from the node --- */
 
 /* Reports that the node closed the connection. A node that aborts a stream first sends an error
- * reply on a line of its own, which is then at the end of the partial file. */
+ * reply on a line of its own, which is then at the end of the written bytes. */
 static enum ctl_exit
 fail_closed(struct download *d)
 {
-    uint8_t tail[ERROR_MAX_BYTES];
-    off_t end = lseek(d->fd, 0, SEEK_CUR);
-    off_t from = end > ERROR_MAX_BYTES ? end - ERROR_MAX_BYTES : 0;
-    ssize_t size = pread(d->fd, tail, sizeof tail, from);
-    const uint8_t *line = size > 0 ? memrchr(tail, '\n', (size_t)size - 1) : NULL;
+    const uint8_t *tail = d->tail.data;
+    size_t size = d->tail.size;
+    const uint8_t *line = size > 0 ? memrchr(tail, '\n', size - 1) : NULL;
     control_reply_fini(&d->reply);
     d->reply = (struct control_reply){.exit = CTL_DONE};
     if (line != NULL &&
@@ -154,6 +159,10 @@ write_out(struct download *d, size_t size)
             return fail_file(d, d->partial);
         done += (size_t)n;
     }
+    size_t kept = size < ERROR_MAX_BYTES ? size : ERROR_MAX_BYTES;
+    bytes_put(&d->tail, d->buffer.data + size - kept, kept);
+    if (d->tail.size > ERROR_MAX_BYTES)
+        drop(&d->tail, d->tail.size - ERROR_MAX_BYTES);
     drop(&d->buffer, size);
     return CTL_DONE;
 }
@@ -189,7 +198,7 @@ receive_end(struct download *d)
                      slice_from_text(complete)))
         return ctl_fail(d->o, CTL_FAILED,
                         "the node did not confirm that the backup is complete");
-    if (fsync(d->fd) != 0)
+    if (fsync(d->fd) != 0 && errno != EINVAL) /* A pipe cannot be synced. */
         return fail_file(d, d->partial);
     return CTL_DONE;
 }
@@ -327,9 +336,9 @@ finish(struct download *d)
     code = daemon_run(d->o, arguments, &out);
     if (code == CTL_DONE)
         code = rename_into_place(d);
-    if (code == CTL_DONE)
+    if (code == CTL_DONE && !d->is_quiet)
         print(d->o, &out);
-    else if (d->o->state->error[0] == '\0')
+    else if (code != CTL_DONE && d->o->state->error[0] == '\0')
         code = ctl_fail(d->o, code,
                         "%s was not created: the received backup failed verification",
                         d->file);
@@ -337,11 +346,31 @@ finish(struct download *d)
     return code;
 }
 
-enum ctl_exit
-ctl_backup(const struct options *o, int argc, char **argv)
+/* With --queue, the node sends the state of all queues but only the backlog segments of that
+ * queue. filter_backup() removes the other queues afterwards. */
+static enum ctl_exit
+download_state(struct download *d)
 {
-    struct download d = {.o = o, .file = argv[0], .fd = -1};
-    (void)argc;
+    ctl_progress_begin(&d->progress, "backup", PROGRESS_BYTES);
+    enum ctl_exit code =
+        download(d, (const char *[]){"backup", d->o->has_archive ? "state" : "stream"});
+    ctl_progress_end(&d->progress);
+    return code;
+}
+
+static void
+download_fini(struct download *d)
+{
+    control_end(&d->call);
+    bytes_fini(&d->buffer);
+    bytes_fini(&d->tail);
+    control_reply_fini(&d->reply);
+}
+
+static enum ctl_exit
+backup_to_file(const struct options *o, const char *file, bool is_quiet)
+{
+    struct download d = {.o = o, .file = file, .fd = -1, .is_quiet = is_quiet};
     if (snprintf(d.partial, sizeof d.partial, "%s.partial", d.file) >=
             (int)sizeof d.partial ||
         snprintf(d.filtered, sizeof d.filtered, "%s.part", d.file) >=
@@ -351,25 +380,78 @@ ctl_backup(const struct options *o, int argc, char **argv)
         return ctl_fail(o, CTL_EXISTS, "%s exists: --yes replaces it", d.file);
     enum ctl_exit code = open_partial(&d);
     bool is_ours = code == CTL_DONE;
-    /* With --queue, the node sends the state of all queues but only the backlog segments of
-     * that queue. filter_backup() removes the other queues afterwards. */
-    ctl_progress_begin(&d.progress, "backup", PROGRESS_BYTES);
     if (code == CTL_DONE)
-        code = download(&d, o->has_archive ? (const char *[]){"backup", "state"}
-                                           : (const char *[]){"backup", "stream"});
-    ctl_progress_end(&d.progress);
+        code = download_state(&d);
     if (code == CTL_DONE)
         code = finish(&d);
     if (is_ours && code != CTL_DONE) {
         (void)unlink(d.partial);
         (void)unlink(d.filtered);
     }
-    control_end(&d.call);
     if (d.fd >= 0)
         (void)close(d.fd);
-    bytes_fini(&d.buffer);
-    control_reply_fini(&d.reply);
+    download_fini(&d);
     return code;
+}
+
+/* --- standard output --- */
+
+/* Creates the backup in a temporary directory, and copies it to d->fd. */
+static enum ctl_exit
+copy_filtered(struct download *d)
+{
+    char dir[PATH_MAX];
+    char file[PATH_MAX + sizeof "/backup"];
+    const char *parent = getenv("TMPDIR");
+    (void)snprintf(dir, sizeof dir, "%s/holdfast-XXXXXX",
+                   parent != NULL && parent[0] != '\0' ? parent : "/var/tmp");
+    if (mkdtemp(dir) == NULL)
+        return fail_file(d, dir);
+    (void)snprintf(file, sizeof file, "%s/backup", dir);
+    enum ctl_exit code = backup_to_file(d->o, file, true);
+    int fd = code == CTL_DONE ? open(file, O_RDONLY | O_CLOEXEC) : -1;
+    if (code == CTL_DONE && fd < 0)
+        code = fail_file(d, file);
+    (void)unlink(file);
+    (void)rmdir(dir);
+    bytes_reserve(&d->buffer, COPY_BYTES);
+    while (code == CTL_DONE) { /* Ends at the end of the file. */
+        ssize_t n = read(fd, d->buffer.data, COPY_BYTES);
+        if (n == 0)
+            break;
+        d->buffer.size = n < 0 ? 0 : (size_t)n;
+        code = n < 0 ? fail_file(d, file) : write_out(d, d->buffer.size);
+    }
+    if (fd >= 0)
+        (void)close(fd);
+    return code;
+}
+
+static enum ctl_exit
+backup_to_stdout(const struct options *o)
+{
+    struct download d = {.o = o, .partial = "standard output", .fd = STDOUT_FILENO};
+    if (o->is_json || isatty(STDOUT_FILENO))
+        return ctl_fail(o, CTL_USAGE,
+                        "'backup -' writes binary data to standard output: redirect it "
+                        "to a file or a pipe, and do not use --json");
+    bool is_part = o->queue != NULL || o->has_no_secrets;
+    enum ctl_exit code = is_part ? copy_filtered(&d) : download_state(&d);
+    if (code == CTL_DONE && !is_part && o->has_archive) {
+        ctl_progress_begin(&d.progress, "archives", PROGRESS_BYTES);
+        code = download(&d, (const char *[]){"backup", "archive"});
+        ctl_progress_end(&d.progress);
+    }
+    download_fini(&d);
+    return code;
+}
+
+enum ctl_exit
+ctl_backup(const struct options *o, int argc, char **argv)
+{
+    (void)argc;
+    return strcmp(argv[0], "-") == 0 ? backup_to_stdout(o)
+                                     : backup_to_file(o, argv[0], false);
 }
 
 enum ctl_exit

@@ -15,6 +15,7 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/data.c \
 	src/ctl/commands/events.c \
 	src/ctl/commands/filter.c src/ctl/commands/filter.h \
+	src/ctl/commands/import.c src/ctl/commands/import.h \
 	src/ctl/commands/lists.c \
 	src/ctl/commands/pub.c \
 	src/ctl/commands/sub.c \

@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
@@ -60,14 +61,6 @@ daemon_exec(const struct options *o, const char *const *arguments)
     return ctl_fail(o, CTL_FAILED, "holdfastd cannot be run: %s", strerror(errno));
 }
 
-struct run {
-    pid_t child;
-    int out; /* The pipe from the child's standard output, or -1 after it closes. */
-    int errors;
-    struct bytes *text;      /* The collected standard output. */
-    struct bytes error_text; /* The beginning of the standard error output. */
-};
-
 /* Reads from a pipe. Returns fd, or closes it and returns -1 at end of file or on
  * error. */
 static int
@@ -87,7 +80,7 @@ read_chunk(int fd, struct bytes *to)
 
 /* Forwards the child's standard error immediately, and retains its beginning. */
 static int
-pass_errors(struct run *r)
+pass_errors(struct daemon_pipe *r)
 {
     size_t begin = r->error_text.size;
     int fd = read_chunk(r->errors, &r->error_text);
@@ -98,25 +91,6 @@ pass_errors(struct run *r)
     if (r->error_text.size > ERROR_BYTES_MAX)
         r->error_text.size = ERROR_BYTES_MAX;
     return fd;
-}
-
-static void
-collect(struct run *r)
-{
-    while ((r->out >= 0 || r->errors >= 0) && r->text->size < OUT_BYTES_MAX) {
-        struct pollfd p[2] = {{.fd = r->out, .events = POLLIN},
-                              {.fd = r->errors, .events = POLLIN}};
-        if (poll(p, 2, -1) < 0 && errno != EINTR)
-            break;
-        if (p[0].revents != 0)
-            r->out = read_chunk(r->out, r->text);
-        if (p[1].revents != 0)
-            r->errors = pass_errors(r);
-    }
-    if (r->out >= 0)
-        (void)close(r->out);
-    if (r->errors >= 0)
-        (void)close(r->errors);
 }
 
 /* Saves the first line of the child's standard error as the error for --json. */
@@ -138,10 +112,12 @@ save_error(const struct options *o, struct slice error_text)
 }
 
 static enum ctl_exit
-end_run(const struct options *o, struct run *r)
+end_run(const struct options *o, struct daemon_pipe *r)
 {
     int how = 0;
-    while (waitpid(r->child, &how, 0) < 0)
+    pid_t child = r->child;
+    r->child = 0;
+    while (waitpid(child, &how, 0) < 0)
         if (errno != EINTR)
             return ctl_fail(o, CTL_FAILED, "holdfastd: %s", strerror(errno));
     if (!WIFEXITED(how))
@@ -155,7 +131,9 @@ end_run(const struct options *o, struct run *r)
 }
 
 enum ctl_exit
-daemon_run(const struct options *o, const char *const *arguments, struct bytes *out)
+daemon_open(const struct options *o,
+            const char *const *arguments,
+            struct daemon_pipe *ret_pipe)
 {
     int ends[2];
     int errors[2];
@@ -166,7 +144,7 @@ daemon_run(const struct options *o, const char *const *arguments, struct bytes *
         (void)close(ends[1]);
         return ctl_fail(o, CTL_FAILED, "pipe: %s", strerror(errno));
     }
-    struct run r = {.out = ends[0], .errors = errors[0], .text = out};
+    struct daemon_pipe r = {.out = ends[0], .errors = errors[0]};
     r.child = fork();
     if (r.child == 0) {
         if (dup2(ends[1], STDOUT_FILENO) >= 0 && dup2(errors[1], STDERR_FILENO) >= 0)
@@ -181,9 +159,51 @@ daemon_run(const struct options *o, const char *const *arguments, struct bytes *
         (void)close(errors[0]);
         return ctl_fail(o, CTL_FAILED, "fork: %s", strerror(error));
     }
-    collect(&r);
-    enum ctl_exit code = end_run(o, &r);
-    bytes_fini(&r.error_text);
+    *ret_pipe = r;
+    return CTL_DONE;
+}
+
+enum ctl_exit
+daemon_read(const struct options *o,
+            struct daemon_pipe *p,
+            struct bytes *out,
+            size_t size)
+{
+    while ((p->out >= 0 || p->errors >= 0) && out->size < size) {
+        struct pollfd fds[2] = {{.fd = p->out, .events = POLLIN},
+                                {.fd = p->errors, .events = POLLIN}};
+        if (poll(fds, 2, -1) < 0 && errno != EINTR)
+            return ctl_fail(o, CTL_FAILED, "poll: %s", strerror(errno));
+        if (fds[0].revents != 0)
+            p->out = read_chunk(p->out, out);
+        if (fds[1].revents != 0)
+            p->errors = pass_errors(p);
+    }
+    return p->out < 0 && p->errors < 0 && p->child != 0 ? end_run(o, p) : CTL_DONE;
+}
+
+void
+daemon_close(struct daemon_pipe *p)
+{
+    if (p->child != 0 && kill(p->child, SIGKILL) == 0)
+        (void)waitpid(p->child, NULL, 0);
+    if (p->out >= 0)
+        (void)close(p->out);
+    if (p->errors >= 0)
+        (void)close(p->errors);
+    bytes_fini(&p->error_text);
+}
+
+enum ctl_exit
+daemon_run(const struct options *o, const char *const *arguments, struct bytes *out)
+{
+    struct daemon_pipe p = {.out = -1, .errors = -1};
+    enum ctl_exit code = daemon_open(o, arguments, &p);
+    if (code == CTL_DONE)
+        code = daemon_read(o, &p, out, OUT_BYTES_MAX);
+    if (code == CTL_DONE && p.child != 0)
+        code = ctl_fail(o, CTL_FAILED, "holdfastd has printed too much output");
+    daemon_close(&p);
     return code;
 }
 

@@ -1,0 +1,82 @@
+/* Implements the commands through which holdfastctl sends an import stream to the leader
+ * (broker/import.h). The stream's bytes are base64 arguments. */
+#include "broker/import.h"
+
+#include "admin/args.h"
+#include "admin/commands/table.h"
+#include "base/text.h"
+
+/* Sends the progress, or the error `code` if that is not 0. Frees the notes. */
+static void
+reply(struct command *command, unsigned code, struct import_progress *p)
+{
+    char id[UUID_TEXT_SIZE + 1] = "";
+    struct json_writer w;
+    if (code != 0) {
+        bytes_fini(&p->notes);
+        if (code == FAILURE_NO_TASK)
+            command_refuse(command, code,
+                           "the import was cancelled, or its queue was deleted");
+        else
+            command_refuse(command, code, "%s", failure_text(code));
+        return;
+    }
+    uuid_format(&p->task, id);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "task", id);
+    json_put_string(&w, "queue", p->queue->name);
+    json_put_bool(&w, "finished", p->is_finished);
+    json_put_u64(&w, "messages", p->messages);
+    json_put_u64(&w, "total", p->total);
+    json_put_u64(&w, "offset", p->offset);
+    json_put_u64(&w, "next_offset", p->next_offset);
+    if (p->waits_for != 0)
+        json_put_string(&w, "waits_for", failure_text(p->waits_for));
+    json_object_end(&w);
+    if (utf8_is_valid(slice_of(p->notes.data, p->notes.size)))
+        bytes_put(&command->text, p->notes.data, p->notes.size);
+    bytes_fini(&p->notes);
+    command_reply(command);
+}
+
+void
+handle_import_begin(struct command *command)
+{
+    struct import_progress progress = {0};
+    struct bytes header = {.is_secret = true};
+    unsigned code = FAILURE_ARGUMENT;
+    if (base64_decode(slice_from_text(command->args[0]), &header) == ST_OK)
+        code = broker_import_begin(replica_broker(command->node->replica),
+                                   slice_of(header.data, header.size), &progress);
+    bytes_fini(&header);
+    reply(command, code, &progress);
+}
+
+void
+handle_import_write(struct command *command)
+{
+    struct import_progress progress = {0};
+    struct bytes data = {0};
+    struct uuid id;
+    unsigned code = FAILURE_ARGUMENT;
+    if (command_read_id(command->args[0], &id) &&
+        base64_decode(slice_from_text(command->args[2]), &data) == ST_OK)
+        code = broker_import_write(replica_broker(command->node->replica), &id,
+                                   command_integer(command->args[1]),
+                                   slice_of(data.data, data.size), &progress);
+    bytes_fini(&data);
+    reply(command, code, &progress);
+}
+
+void
+handle_import_finish(struct command *command)
+{
+    struct import_progress progress = {0};
+    struct uuid id;
+    unsigned code = FAILURE_ARGUMENT;
+    if (command_read_id(command->args[0], &id))
+        code = broker_import_finish(replica_broker(command->node->replica), &id,
+                                    command_integer(command->args[1]), &progress);
+    reply(command, code, &progress);
+}

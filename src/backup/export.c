@@ -1,0 +1,540 @@
+/* Writes the import stream in this order: the header, the messages or the archive, the
+ * deduplication ids and producers, and finally the references to other queues and topics.
+ *
+ * The resident messages and each backlog segment are sorted sequences, which a tree merges. The
+ * tree has only the sort key and the file offset of each segment's next message. */
+#include "backup/export.h"
+
+#include "backup/load.h"
+#include "base/mem.h"
+#include "base/version.h"
+#include "queue/backlog.h"
+#include "queue/dedup.h"
+#include "queue/import.h"
+#include "queue/metadata_fields.h"
+#include "queue/producer.h"
+#include "queue/subscription.h"
+#include "queue/tenant.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define FLUSH_BYTES (256u << 10)
+
+struct exporter {
+    const struct backup_options *options;
+    const struct loaded_backup *loaded;
+    const struct state *state;
+    /* The exported queue or topic, and the NAME.dlq of a dedicated queue or NULL. */
+    const struct queue *queues[2];
+    char names[2][STORED_NAME_BYTES + 1]; /* Their names in the stream. */
+    struct bytes out;
+    struct bytes scratch;    /* The message that was last read or encoded. */
+    uint64_t scratch_offset; /* The file offset of that message, or 0. */
+    int code;                /* The exit code of the first error. */
+};
+
+/* The position of a message in the delivery order of one priority. */
+struct merge_key {
+    uint64_t ready_ms;
+    uint64_t order;
+};
+
+struct resident {
+    struct merge_key
+        key; /* Must be first, because compare_keys() sorts these structs. */
+    const struct message *message;
+};
+
+/* The next remaining message of a backlog segment. */
+struct segment_cursor {
+    struct tree_node in_cursors;
+    struct merge_key key;
+    const struct backlog_segment *segment;
+    uint64_t offset; /* The message's offset in the backup file. */
+    uint64_t end;    /* The offset of the segment's end. */
+};
+
+/* --- Input and output --- */
+
+static void
+flush(struct exporter *e)
+{
+    if (e->code == EXIT_DONE && e->out.size > 0 &&
+        (fwrite(e->out.data, e->out.size, 1, stdout) != 1 || fflush(stdout) != 0))
+        e->code = backup_fail(e->options, EXIT_FAILED, "standard output: %s",
+                              strerror(errno));
+    bytes_clear(&e->out);
+}
+
+static void
+put_frame(struct exporter *e, const struct import_frame *frame)
+{
+    import_frame_put(&e->out, frame);
+    if (e->out.size >= FLUSH_BYTES)
+        flush(e);
+}
+
+/* Reports that a message cannot be read, and returns false. */
+static bool
+fail_read(struct exporter *e, uint64_t offset)
+{
+    if (e->code == EXIT_DONE)
+        e->code = backup_fail(e->options, EXIT_FAILED,
+                              "%s: cannot read the message at offset %llu",
+                              backup_name(e->options), (unsigned long long)offset);
+    return false;
+}
+
+/* Reads the stored message or archived record at `offset` of the backup into e->scratch. Returns
+ * false after an error. */
+static bool
+read_message(struct exporter *e, enum store_kind kind, uint64_t offset)
+{
+    FILE *file = e->loaded->file;
+    uint8_t header[RECORD_HEADER_BYTES];
+    if (offset == e->scratch_offset)
+        return true;
+    bool is_next =
+        e->scratch_offset != 0 && offset == e->scratch_offset + e->scratch.size;
+    e->scratch_offset = 0;
+    if ((!is_next && fseeko(file, (off_t)offset, SEEK_SET) != 0) ||
+        fread(header, sizeof header, 1, file) != 1)
+        return fail_read(e, offset);
+    size_t size = kind == STORE_BACKLOG ? get_u32(header)
+                                        : (size_t)get_u32(header + 1) + sizeof header;
+    if (size <= sizeof header || size > LIMIT_ENTRY_BYTES)
+        return fail_read(e, offset);
+    bytes_clear(&e->scratch);
+    bytes_put(&e->scratch, header, sizeof header);
+    size -= sizeof header;
+    if (fread(bytes_extend(&e->scratch, size), size, 1, file) != 1)
+        return fail_read(e, offset);
+    e->scratch_offset = offset;
+    return true;
+}
+
+/* Returns the name in the stream of the queue with this number, or an empty slice if the backup
+ * has no such queue. */
+static struct slice
+name_of(const struct exporter *e, uint64_t number)
+{
+    const struct queue *q = state_queue(e->state, (uint32_t)number);
+    return slice_from_text(q == NULL           ? ""
+                           : q == e->queues[0] ? e->names[0]
+                           : q == e->queues[1] ? e->names[1]
+                                               : q->name);
+}
+
+static bool
+is_renamed(const struct exporter *e)
+{
+    return strcmp(e->names[0], e->queues[0]->name) != 0;
+}
+
+/* --- Messages --- */
+
+static struct merge_key
+key_of(const struct queue *q, const struct message *m)
+{
+    bool is_ordered = q->settings[SETTING_KEY_MODE] == KEY_MODE_ORDERED;
+    return (struct merge_key){is_ordered ? 0 : m->ready_ms, m->order};
+}
+
+static int
+compare_keys(const void *x, const void *y)
+{
+    const struct merge_key *a = x;
+    const struct merge_key *b = y;
+    if (a->ready_ms != b->ready_ms)
+        return a->ready_ms < b->ready_ms ? -1 : 1;
+    return (a->order > b->order) - (a->order < b->order);
+}
+
+static int
+compare_residents(const void *x, const void *y)
+{
+    const struct resident *a = x;
+    const struct resident *b = y;
+    int order = compare_keys(&a->key, &b->key);
+    return order != 0 ? order : uuid_compare(&a->message->id, &b->message->id);
+}
+
+static int
+compare_cursors(const struct tree_node *x, const struct tree_node *y)
+{
+    const struct segment_cursor *a = CONTAINER_OF(x, struct segment_cursor, in_cursors);
+    const struct segment_cursor *b = CONTAINER_OF(y, struct segment_cursor, in_cursors);
+    int order = compare_keys(&a->key, &b->key);
+    return order != 0 ? order : (a->end > b->end) - (a->end < b->end);
+}
+
+/* Writes the stored message in e->scratch, which belongs to e->queues[index]. */
+static void
+put_stored(struct exporter *e, uint8_t index, uint64_t segment, uint32_t source_queue)
+{
+    struct import_frame frame = {.type = IMPORT_MESSAGE,
+                                 .name = name_of(e, source_queue)};
+    frame.message.queue = index;
+    frame.message.segment = segment;
+    frame.message.stored.encoded = slice_of(e->scratch.data, e->scratch.size);
+    put_frame(e, &frame);
+}
+
+/* Writes a resident message. An in-flight message waits again at its former position, and a
+ * message with a corrupt body becomes a dead letter. */
+static void
+put_resident(struct exporter *e, uint8_t index, const struct message *original)
+{
+    struct message m = *original;
+    m.consumer = NULL;
+    m.delivery.is_blocked = false;
+    if (m.state != MESSAGE_DEAD) {
+        m.state = m.is_damaged ? MESSAGE_DEAD : MESSAGE_WAITING;
+        m.dead_ms = m.is_damaged ? e->state->timestamp_ms : 0;
+    }
+    if (m.is_damaged)
+        m.dead_reason = DEAD_DAMAGED;
+    e->scratch_offset = 0;
+    bytes_clear(&e->scratch);
+    (void)stored_message_put(&e->scratch, &m, 0, 0, 0);
+    put_stored(e, index, 0, m.delivery.source_queue);
+}
+
+/* Reads and decodes the cursor's message. Returns false after an error. */
+static bool
+read_stored(struct exporter *e,
+            const struct segment_cursor *c,
+            struct stored_message *ret)
+{
+    return read_message(e, STORE_BACKLOG, c->offset) &&
+           (stored_message_decode(slice_of(e->scratch.data, e->scratch.size),
+                                  c->segment->id, ret) == ST_OK ||
+            fail_read(e, c->offset));
+}
+
+/* Advances the cursor past the messages that have left its segment. If a message remains, inserts
+ * the cursor into `cursors`. */
+static void
+schedule(struct exporter *e, struct tree *cursors, struct segment_cursor *c)
+{
+    struct stored_message stored;
+    for (; c->offset < c->end && read_stored(e, c, &stored);
+         c->offset += stored.encoded.size) {
+        if (!backlog_has_message(c->segment, stored.number))
+            continue;
+        c->key = key_of(state_queue(e->state, c->segment->queue), &stored.message);
+        c->in_cursors = (struct tree_node){0};
+        tree_insert(cursors, &c->in_cursors);
+        return;
+    }
+}
+
+/* Writes the paged-out messages that sort before `limit`, or all of them if it is NULL. */
+static void
+put_paged(struct exporter *e,
+          uint8_t index,
+          struct tree *cursors,
+          const struct merge_key *limit)
+{
+    struct stored_message stored;
+    while (cursors->count > 0 && e->code == EXIT_DONE) {
+        struct segment_cursor *c =
+            CONTAINER_OF(tree_first(cursors), struct segment_cursor, in_cursors);
+        if ((limit != NULL && compare_keys(&c->key, limit) >= 0) ||
+            !read_stored(e, c, &stored))
+            return;
+        put_stored(e, index, c->segment->id, stored.message.delivery.source_queue);
+        tree_remove(cursors, &c->in_cursors);
+        c->offset += stored.encoded.size;
+        schedule(e, cursors, c);
+    }
+}
+
+/* Returns the queue's q->by_id.count resident messages in sorted order. The caller frees the
+ * array. */
+static struct resident *
+sort_residents(const struct queue *q)
+{
+    const struct tree *trees[] = {&q->messages, &q->dead};
+    struct resident *all = mem_calloc(q->by_id.count + 1, sizeof *all);
+    size_t count = 0;
+    for (int i = 0; i < 2; i++)
+        for (struct tree_node *n = tree_first(trees[i]); n != NULL; n = tree_next(n)) {
+            const struct message *m = CONTAINER_OF(n, struct message, in_ids);
+            all[count++] = (struct resident){key_of(q, m), m};
+        }
+    qsort(all, count, sizeof *all, compare_residents);
+    return all;
+}
+
+/* The segments of dead letters are not sorted. That does not disturb the merge of the other
+ * messages, and dead letters have no delivery order. */
+static void
+put_messages(struct exporter *e, uint8_t index)
+{
+    const struct queue *q = e->queues[index];
+    struct resident *residents = sort_residents(q);
+    struct segment_cursor *all = mem_calloc(q->segments.count + 1, sizeof *all);
+    struct segment_cursor *c = all;
+    struct tree cursors;
+    tree_init(&cursors, compare_cursors);
+    for (const struct backlog_segment *g = backlog_after(q, 0); g != NULL;
+         g = backlog_after(q, g->id), c++) {
+        uint64_t start = backup_segment_offset(e->loaded, STORE_BACKLOG,
+                                               (struct segment_name){q->number, g->id});
+        *c = (struct segment_cursor){.segment = g,
+                                     .offset = start + g->front.offset,
+                                     .end = start + g->size_bytes};
+        schedule(e, &cursors, c);
+    }
+    for (size_t i = 0; i < q->by_id.count && e->code == EXIT_DONE; i++) {
+        put_paged(e, index, &cursors, &residents[i].key);
+        put_resident(e, index, residents[i].message);
+    }
+    put_paged(e, index, &cursors, NULL);
+    mem_free(all);
+    mem_free(residents);
+}
+
+/* --- Archives --- */
+
+static uint64_t
+archive_offset(const struct exporter *e,
+               const struct queue *topic,
+               const struct archive_segment *segment)
+{
+    return backup_segment_offset(
+        e->loaded, STORE_ARCHIVE,
+        (struct segment_name){topic->number, segment->start.position});
+}
+
+static void
+put_position(struct exporter *e, uint64_t sequence, uint64_t last_ms, uint64_t since_ms)
+{
+    put_frame(e, &(struct import_frame){
+                     .type = IMPORT_POSITION,
+                     .position = {sequence, last_ms, min_u64(since_ms, last_ms + 1)}});
+}
+
+/* Each segment gets a position frame, because sequence numbers can be missing between segments. */
+static void
+put_archive(struct exporter *e)
+{
+    const struct queue *q = e->queues[0];
+    const struct topic *t = q->topic;
+    uint32_t first = backup_first_archive_segment(e->loaded, q);
+    uint64_t since_ms = first == 0
+                            ? t->since_ms
+                            : max_u64(t->since_ms, t->segments[first - 1].last_ms + 1);
+    for (uint32_t i = first; i < t->count && e->code == EXIT_DONE; i++) {
+        const struct archive_segment *segment = &t->segments[i];
+        uint64_t offset = archive_offset(e, q, segment);
+        put_position(e, segment->start.sequence, segment->first_ms, since_ms);
+        for (uint32_t n = 0;
+             n < segment->count && read_message(e, STORE_ARCHIVE, offset); n++) {
+            struct import_frame frame = {.type = IMPORT_ARCHIVED};
+            frame.archived.encoded = slice_of(e->scratch.data, e->scratch.size);
+            put_frame(e, &frame);
+            offset += e->scratch.size;
+        }
+    }
+    put_position(e, t->end.sequence, t->last_ms, since_ms);
+}
+
+/* --- Everything else --- */
+
+static void
+put_producers(struct exporter *e)
+{
+    const struct queue *q = e->queues[0];
+    for (const struct dedup *d = dedup_next(q, NULL); d != NULL;
+         d = dedup_next(q, &d->id))
+        put_frame(e, &(struct import_frame){
+                         .type = IMPORT_PUBLISHED,
+                         .published = {.id = d->id,
+                                       .received_ms = d->received_ms,
+                                       .dedup = slice_of(d->bytes, d->size)}});
+    for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;) {
+        put_frame(e, &(struct import_frame){.type = IMPORT_PRODUCER,
+                                            .producer = {p->id, p->fields.generation,
+                                                         p->fields.used_ms,
+                                                         p->fields.forgotten, 0}});
+        for (uint32_t i = 0; i < producer_window_size(p); i++)
+            put_frame(e, &(struct import_frame){
+                             .type = IMPORT_PUBLISHED,
+                             .published = {.id = producer_window_at(p, i)->id,
+                                           .received_ms = p->fields.used_ms,
+                                           .producer = p->number,
+                                           .seq = producer_window_at(p, i)->seq}});
+    }
+}
+
+/* Returns the acceptance time from which the subscription has not yet received its topic's
+ * messages. Cursors are not valid in another archive, so the stream uses this time instead. If
+ * the backup lacks the subscription's next message, the result is the start of its segment. */
+static uint64_t
+needed_from_ms(struct exporter *e, const struct subscription *sub)
+{
+    const struct subscription_position *position = &sub->fields.position;
+    const struct topic *t = sub->topic->topic;
+    struct record_publish publish;
+    if (!position->is_behind || position->cursor.position == t->end.position)
+        return max_u64(e->state->timestamp_ms, t->last_ms);
+    const struct archive_segment *segment =
+        topic_segment_at(t, position->cursor.position);
+    uint64_t from_ms = segment == NULL ? t->since_ms : segment->first_ms;
+    uint64_t offset = segment == NULL ? 0 : archive_offset(e, sub->topic, segment);
+    if (offset != 0 &&
+        read_message(e, STORE_ARCHIVE,
+                     offset + position->cursor.position - segment->start.position)) {
+        struct slice bytes = slice_of(e->scratch.data, e->scratch.size);
+        if (topic_read_message(&bytes, &publish) == ST_OK)
+            from_ms = publish.fields.received_ms;
+    }
+    return max_u64(from_ms, position->from_ms);
+}
+
+/* The queues of a topic have already received its messages, so they start at the end of the
+ * archive. The exception is a subscription that was behind a topic that keeps its name. */
+static void
+put_binding(struct exporter *e, const struct subscription *sub)
+{
+    struct import_frame frame = {.type = IMPORT_BINDING,
+                                 .name = name_of(e, sub->topic->number),
+                                 .binding = sub->fields};
+    bool is_of_topic = sub->topic == e->queues[0];
+    bool may_catch_up =
+        !is_of_topic || (sub->fields.position.is_behind && !is_renamed(e));
+    if (!is_of_topic)
+        frame.binding.queue = slice_from_text(e->names[0]);
+    frame.binding.position.from_ms = may_catch_up ? needed_from_ms(e, sub) : 0;
+    put_frame(e, &frame);
+}
+
+static void
+put_references(struct exporter *e)
+{
+    const struct queue *q = e->queues[0];
+    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++)
+        put_binding(e, q->topic->subscriptions[i]);
+    for (const struct subscription *sub =
+             subscription_first_of(e->state, slice_from_text(q->name));
+         sub != NULL; sub = subscription_next_of(sub))
+        put_binding(e, sub);
+    LIST_FOREACH (node, &e->state->queues) {
+        const struct queue *source = CONTAINER_OF(node, struct queue, in_state);
+        if (queue_dead_target(e->state, source) == q && !is_renamed(e))
+            put_frame(e, &(struct import_frame){.type = IMPORT_DEAD_SOURCE,
+                                                .name = slice_from_text(source->name)});
+    }
+}
+
+/* --- The header --- */
+
+static void
+describe(const struct exporter *e, uint8_t index, struct import_queue *out)
+{
+    const struct queue *q = e->queues[index];
+    out->create.name = slice_from_text(e->names[index]);
+    out->create.owner = slice_from_text(q->tenant->id);
+    out->create.tier = q->tier;
+    memcpy(out->create.settings, q->settings, sizeof q->settings);
+    memcpy(out->create.logins, q->logins, sizeof q->logins);
+    memcpy(out->previous_logins, q->previous_logins, sizeof q->previous_logins);
+    out->dead_letter_queue = name_of(e, q->settings[SETTING_DEAD_LETTER_QUEUE]);
+    out->metadata = metadata_slice(q->metadata);
+    out->is_paused = q->is_paused;
+    out->messages = q->counts.messages;
+    if (q->topic == NULL)
+        return;
+    for (uint32_t i = backup_first_archive_segment(e->loaded, q); i < q->topic->count;
+         i++)
+        out->messages += q->topic->segments[i].count;
+}
+
+/* The source includes the program's version, because another version may write other frames. */
+static void
+put_header(struct exporter *e)
+{
+    const struct loaded_backup *l = e->loaded;
+    struct import_header header = {.format_version = e->state->format_version,
+                                   .count = e->queues[1] != NULL ? 2 : 1};
+    struct bytes source = {0};
+    bytes_put(&source, l->info.cluster_id, sizeof l->info.cluster_id);
+    bytes_put_u64(&source, l->counts.digest);
+    bytes_put_u64(&source, l->file_bytes);
+    bytes_put_u32(&source, e->queues[0]->number);
+    bytes_put_text(&source, version_text());
+    header.source = slice_of(source.data, source.size);
+    for (uint8_t i = 0; i < header.count; i++)
+        describe(e, i, &header.queues[i]);
+    import_header_put(&e->out, &header);
+    flush(e);
+    bytes_fini(&source);
+}
+
+/* Finds the queues to export and determines their new names. Returns an exit code. */
+static int
+select_queues(struct exporter *e)
+{
+    const struct backup_options *o = e->options;
+    const struct queue *q = state_queue_or_topic(e->state, slice_from_text(o->queue));
+    if (q == NULL)
+        return backup_fail(o, EXIT_NOT_FOUND,
+                           "%s: the backup has no %s '%s': 'holdfastctl backup verify' "
+                           "lists its contents",
+                           backup_name(o),
+                           name_is_topic(slice_from_text(o->queue)) ? "topic" : "queue",
+                           name_plain_text(o->queue));
+    if (queue_is_importing(q))
+        return backup_fail(o, EXIT_FAILED,
+                           "%s: '%s' was still being imported when the backup was "
+                           "created: use another backup",
+                           backup_name(o), o->queue);
+    const char *name = name_plain_text(o->new_name != NULL ? o->new_name : q->name);
+    size_t max = q->topic != NULL ? TOPIC_NAME_BYTES
+                 : q->is_dedicated
+                     ? LIMIT_QUEUE_NAME_BYTES - strlen(SUBSCRIPTION_DLQ_SUFFIX)
+                     : LIMIT_QUEUE_NAME_BYTES;
+    if (strlen(name) > max)
+        return backup_fail(o, EXIT_USAGE,
+                           "--as: the name can have at most %zu characters", max);
+    e->queues[0] = q;
+    e->queues[1] = q->is_dedicated ? queue_dead_target(e->state, q) : NULL;
+    (void)snprintf(e->names[0], sizeof e->names[0], "%s%s",
+                   q->topic != NULL ? TOPIC_NAME_PREFIX : "", name);
+    (void)snprintf(e->names[1], sizeof e->names[1], "%s" SUBSCRIPTION_DLQ_SUFFIX, name);
+    return EXIT_DONE;
+}
+
+static void
+put_stream(struct exporter *e)
+{
+    put_header(e);
+    if (e->queues[0]->topic != NULL)
+        put_archive(e);
+    for (uint8_t i = 0; i < 2 && e->queues[i] != NULL; i++)
+        put_messages(e, i);
+    put_producers(e);
+    put_references(e);
+    flush(e);
+}
+
+int
+backup_export(const struct backup_options *options)
+{
+    struct loaded_backup l = {0};
+    int code = backup_load(options, &l);
+    if (code != EXIT_DONE)
+        return code;
+    struct exporter e = {.options = options, .loaded = &l, .state = l.state};
+    e.code = select_queues(&e);
+    if (e.code == EXIT_DONE)
+        put_stream(&e);
+    bytes_fini(&e.out);
+    bytes_fini(&e.scratch);
+    backup_unload(&l);
+    return e.code;
+}

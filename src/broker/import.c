@@ -1,0 +1,637 @@
+/* Checks the frames of an import stream and proposes their records. The stream is untrusted, so
+ * each frame is checked against the state before its record is applied.
+ *
+ * Everything that is imported is charged to the tenant of the new queue. The limits of the node
+ * and of that tenant apply, but max-messages and max-messages-memory do not, because the queue
+ * already contained the messages. */
+#include "broker/import.h"
+
+#include "base/text.h"
+#include "broker/audit.h"
+#include "broker/dead_letters.h"
+#include "broker/delay.h"
+#include "broker/internal.h"
+#include "broker/leader_queue.h"
+#include "broker/metadata.h"
+#include "broker/operate.h"
+#include "broker/producer.h"
+#include "broker/storage_quota.h"
+#include "broker/topics.h"
+#include "queue/digest.h"
+#include "queue/producer.h"
+#include "queue/task.h"
+
+#include <assert.h>
+#include <string.h>
+
+/* A write stops before a frame that would make its log entry larger than this, unless that frame
+ * is the first. */
+#define ENTRY_TARGET_BYTES (1u << 20)
+#define WRITE_FRAMES_MAX   8192
+/* A binding counts as this many frames, because its filter must be compiled. */
+#define BINDING_WEIGHT     256
+/* The limit on the incomplete frames of all imports together. */
+#define PENDING_MAX_BYTES  (32u << 20)
+/* How far an imported time may be ahead of cluster time. */
+#define CLOCK_SKEW_MS      3600000
+
+_Static_assert(IMPORT_FRAME_MAX_BYTES + (64u << 10) <= BATCH_GROUP_MAX_BYTES,
+               "the records of a write must fit in one log entry");
+
+struct import {
+    struct broker *b;
+    /* The imported queue or topic, and the NAME.dlq of a dedicated queue or NULL. */
+    struct queue *queues[2];
+    /* Copies of the queues' import tasks. Only the first has a cursor. */
+    struct queue_task tasks[2];
+    struct import_progress *progress;
+    bool has_new_producers;
+};
+
+/* --- Tasks --- */
+
+static const struct queue_task *
+find_task(const struct queue *q)
+{
+    const struct queue_task *task;
+    for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++)
+        if (task->kind == TASK_IMPORT)
+            break;
+    return task;
+}
+
+/* Loads the import that created q into x. Returns false if there is none. */
+static bool
+load_import(struct import *x, struct queue *q)
+{
+    if (find_task(q) == NULL || queue_of_dlq(x->b->state, q) != NULL)
+        return false;
+    struct queue *dlq = dead_letters_queue(x->b->state, q);
+    x->queues[0] = q;
+    x->queues[1] = dlq != NULL && find_task(dlq) != NULL ? dlq : NULL;
+    for (int i = 0; i < 2 && x->queues[i] != NULL; i++)
+        x->tasks[i] = *find_task(x->queues[i]);
+    return true;
+}
+
+static bool
+find_import(struct import *x, const struct uuid *id)
+{
+    assert(x->b->is_leading);
+    LIST_FOREACH (node, &x->b->state->queues) {
+        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        const struct queue_task *task = task_by_id(q, id);
+        if (task != NULL && task->kind == TASK_IMPORT)
+            return load_import(x, q);
+    }
+    return false;
+}
+
+/* Applies a record and adds it to the open batch, which must be pinned. */
+static void
+propose(struct broker *b, const struct record *record)
+{
+    state_apply_record(b->state, record, batch_begin(b, true));
+    batch_add(b, NULL, record);
+}
+
+static void
+store_task(struct broker *b, const struct queue *q, const struct queue_task *task)
+{
+    propose(b, &(struct record){
+                   .type = RECORD_TASK_SET, .queue = q->number, .task = *task});
+}
+
+static void
+end_task(struct broker *b,
+         const struct queue *q,
+         struct queue_task *task,
+         enum task_state state)
+{
+    task->state = state;
+    task->ended_ms = b->clock.time_ms;
+    store_task(b, q, task);
+    audit_task(b, q, task, false);
+}
+
+static void
+report(const struct import *x)
+{
+    struct import_progress *p = x->progress;
+    p->queue = x->queues[0];
+    p->task = x->tasks[0].id;
+    p->is_finished = x->tasks[0].state == TASK_FINISHED;
+    p->messages = x->tasks[0].moved + x->tasks[1].moved;
+    p->total = x->tasks[0].total + x->tasks[1].total;
+    p->offset = x->tasks[0].cursor.position;
+    p->next_offset = p->offset + leader_queue_of(p->queue)->import_pending.size;
+}
+
+void
+import_reserve_orders(struct queue *q)
+{
+    const struct queue_task *task = task_running(q, TASK_IMPORT);
+    if (task != NULL && q->next_order <= task->total)
+        q->next_order = task->total + 1;
+}
+
+void
+import_cancel(struct broker *b, const struct queue *q)
+{
+    if (q == NULL || !queue_is_importing(q))
+        return;
+    struct queue_task task = *task_running(q, TASK_IMPORT);
+    end_task(b, q, &task, TASK_CANCELLED);
+}
+
+/* --- Beginning --- */
+
+static struct queue_spec
+spec_of(const struct import_queue *from)
+{
+    struct queue_spec spec = {.name = from->create.name, .tier = from->create.tier};
+    memcpy(spec.settings, from->create.settings, sizeof spec.settings);
+    memcpy(spec.logins, from->create.logins, sizeof spec.logins);
+    return spec;
+}
+
+static unsigned
+check_header(const struct broker *b, const struct import_header *header)
+{
+    uint64_t metadata_bytes = 0;
+    for (uint8_t i = 0; i < header->count; i++) {
+        struct queue_spec spec = spec_of(&header->queues[i]);
+        unsigned code = topics_check_queue(b, &spec, header->count);
+        if (code != 0)
+            return code;
+        metadata_bytes += header->queues[i].metadata.size;
+    }
+    return broker_stored_bytes(b) + metadata_bytes > b->messages_max ? FAILURE_NO_MEMORY
+                                                                     : 0;
+}
+
+/* Returns the dead-letter-queue setting for a new queue. If the named queue is missing, the
+ * setting looks like that of a queue whose dead-letter queue was deleted. A later import of the
+ * dead-letter queue then repairs it. */
+static uint64_t
+resolve_dead_letter_queue(const struct import *x, const struct import_queue *from)
+{
+    struct slice name = from->dead_letter_queue;
+    const struct queue *q = state_queue_by_name(x->b->state, name);
+    if (name.size == 0)
+        return 0;
+    if (q != NULL && q->topic == NULL &&
+        (q == x->queues[1] || queue_of_dlq(x->b->state, q) == NULL))
+        return q->number;
+    if (operate_is_queue_name(name))
+        bytes_printf(
+            &x->progress->notes,
+            "the dead-letter queue '%.*s' does not exist, so dead letters stay "
+            "in their queue until you restore it too\n",
+            (int)name.size, (const char *)name.data);
+    return IMPORT_MISSING_QUEUE;
+}
+
+/* Creates a queue with its credentials. If a role has previous credentials, the queue starts with
+ * those, and a second record replaces them. */
+static struct queue *
+create_queue(struct import *x,
+             const struct import_queue *from,
+             uint64_t dead_letter_queue)
+{
+    struct broker *b = x->b;
+    struct record record = {.type = RECORD_QUEUE_CREATE,
+                            .queue = b->state->next_queue,
+                            .create = from->create};
+    record.create.settings[SETTING_DEAD_LETTER_QUEUE] = dead_letter_queue;
+    for (int i = 0; i < ROLE_COUNT; i++)
+        if (from->previous_logins[i].until_ms > b->clock.time_ms)
+            record.create.logins[i] = from->previous_logins[i].login;
+    operate_apply(b, &record);
+    struct queue *q = leader_queue_new(b, state_queue(b->state, record.queue))->queue;
+    record.type = RECORD_LOGIN_SET;
+    for (enum login_role role = 0; role < ROLE_COUNT; role++) {
+        record.login = (struct record_login_set){role, from->create.logins[role],
+                                                 from->previous_logins[role].until_ms};
+        if (record.login.keep_until_ms > b->clock.time_ms)
+            propose(b, &record);
+    }
+    return q;
+}
+
+/* Creates header->queues[index] with a running import task. */
+static void
+begin_queue(struct import *x,
+            const struct import_header *header,
+            int index,
+            uint64_t fingerprint)
+{
+    struct broker *b = x->b;
+    const struct import_queue *from = &header->queues[index];
+    bool is_dedicated = header->count == 2 && index == 0;
+    bool is_topic = name_is_topic(from->create.name);
+    struct queue *q = x->queues[index] =
+        create_queue(x, from,
+                     is_dedicated             ? x->queues[1]->number
+                     : is_topic || index == 1 ? 0
+                                              : resolve_dead_letter_queue(x, from));
+    if (is_topic || is_dedicated)
+        propose(b, &(struct record){.type = is_topic ? RECORD_TOPIC_CREATE
+                                                     : RECORD_QUEUE_DEDICATE,
+                                    .queue = q->number});
+    audit_creation(b, q);
+    (void)broker_metadata_store(b, q, from->metadata);
+    if (from->is_paused)
+        propose(b, &(struct record){
+                       .type = RECORD_QUEUE_PAUSE, .queue = q->number, .is_paused = 1});
+    x->tasks[index] = (struct queue_task){.id = clock_session_id(&b->clock),
+                                          .kind = TASK_IMPORT,
+                                          .started_ms = b->clock.time_ms,
+                                          .total = from->messages,
+                                          .cursor.sequence = fingerprint};
+    store_task(b, q, &x->tasks[index]);
+    audit_task(b, q, &x->tasks[index], false);
+    import_reserve_orders(q);
+}
+
+unsigned
+broker_import_begin(struct broker *b,
+                    struct slice header_frame,
+                    struct import_progress *ret_progress)
+{
+    struct import x = {.b = b, .progress = ret_progress};
+    struct import_header header;
+    assert(b->is_leading);
+    enum status status = import_header_get(header_frame, &header);
+    if (status != ST_OK)
+        return status == ST_VERSION ? FAILURE_IMPORT_VERSION : FAILURE_IMPORT_DATA;
+    if (header.format_version > b->state->format_version)
+        return FAILURE_IMPORT_VERSION;
+    uint64_t fingerprint =
+        digest_mix_bytes(DIGEST_SEED, header_frame) % RECORD_NUMBER_LIMIT;
+    struct queue *q = state_queue_by_name(b->state, header.queues[0].create.name);
+    if (q != NULL) {
+        if (!load_import(&x, q) || x.tasks[0].cursor.sequence != fingerprint)
+            return FAILURE_NAME_TAKEN;
+        report(&x);
+        return 0;
+    }
+    unsigned code = check_header(b, &header);
+    if (code != 0)
+        return code;
+    batch_pin(b);
+    for (int i = header.count - 1; i >= 0; i--)
+        begin_queue(&x, &header, i, fingerprint);
+    batch_unpin(b);
+    const struct tenant *owner = x.queues[0]->tenant;
+    if (owner->queue == 0 && owner->key == NULL && owner != b->state->anonymous)
+        bytes_printf(&ret_progress->notes,
+                     "the owner, the access key '%s', does not exist, so the default "
+                     "quotas apply until you create it\n",
+                     owner->id);
+    report(&x);
+    return 0;
+}
+
+/* --- Frames. Each function returns 0, or an error code without changing anything. --- */
+
+/* Checks that the node and the queue's tenant have space for cost_bytes more. */
+static unsigned
+admit(const struct broker *b,
+      const struct queue *q,
+      uint64_t cost_bytes,
+      bool has_dedup)
+{
+    unsigned code = storage_quota_check(b, q->tenant, cost_bytes, has_dedup);
+    if (code != 0 || !disk_space_has_shares(b, q))
+        return code;
+    code = storage_quota_check_disk(b, q->tenant, q, cost_bytes);
+    return code == 0 && !disk_space_allows(b, q, cost_bytes) ? FAILURE_NO_DISK_SPACE
+                                                             : code;
+}
+
+static bool
+is_in_future(const struct broker *b, uint64_t time_ms)
+{
+    return time_ms > b->clock.time_ms + CLOCK_SKEW_MS;
+}
+
+static unsigned
+add_message(struct import *x, const struct import_frame *frame)
+{
+    struct broker *b = x->b;
+    const struct stored_message *stored = &frame->message.stored;
+    struct queue *q = x->queues[frame->message.queue];
+    struct queue_task *task = &x->tasks[frame->message.queue];
+    if (q == NULL || q->topic != NULL || task->moved == task->total)
+        return FAILURE_IMPORT_DATA;
+    if (is_in_future(b, stored->message.fields.received_ms))
+        return FAILURE_IMPORT_TIME;
+    unsigned code = admit(b, q, stored->encoded.size + MESSAGE_COST_BYTES, false);
+    if (code != 0)
+        return code;
+    struct record record;
+    record.type = RECORD_IMPORT_MESSAGE;
+    record.queue = q->number;
+    record.import = (struct record_import){.order = ++task->moved,
+                                           .segment = frame->message.segment,
+                                           .stored = stored->encoded};
+    if (stored->message.delivery.source_queue != 0) {
+        const struct queue *source = state_queue_by_name(b->state, frame->name);
+        record.import.source_queue =
+            source != NULL && source != q && source->topic == NULL
+                ? source->number
+                : IMPORT_MISSING_QUEUE;
+    }
+    batch_begin(b, true);
+    struct message *m = import_message(b->state, q, &record.import);
+    batch_add(b, leader_queue_of(q), &record);
+    if (m != NULL && m->state == MESSAGE_WAITING)
+        delay_message_waits(b, leader_queue_of(q), m);
+    return 0;
+}
+
+static unsigned
+add_producer(struct import *x, const struct record_producer *producer)
+{
+    const struct queue *q = x->queues[0];
+    struct record record = {
+        .type = RECORD_PRODUCER_SET, .queue = q->number, .producer = *producer};
+    if (producer_find(q, uuid7_sequence(&producer->id)) != NULL)
+        return FAILURE_IMPORT_DATA;
+    unsigned code = admit(x->b, q, PRODUCER_COST_BYTES, false);
+    if (code != 0)
+        return code;
+    record.producer.account = q->tenant->account;
+    propose(x->b, &record);
+    x->has_new_producers = true;
+    return 0;
+}
+
+static unsigned
+add_published(struct import *x, const struct record_published *published)
+{
+    const struct queue *q = x->queues[0];
+    const struct dedup *last = dedup_last(q);
+    bool has_dedup = published->dedup.size > 0;
+    if (has_dedup && last != NULL && uuid_compare(&published->id, &last->id) <= 0)
+        return FAILURE_IMPORT_DATA;
+    if (is_in_future(x->b, published->received_ms))
+        return FAILURE_IMPORT_TIME;
+    /* An expired deduplication id would only use memory. */
+    if (published->seq == 0 &&
+        published->received_ms + 1000 * q->settings[SETTING_DEDUP_WINDOW_SECS] <=
+            x->b->clock.time_ms)
+        return 0;
+    unsigned code = admit(x->b, q, PRODUCER_PUBLISH_COST_BYTES, has_dedup);
+    if (code == 0)
+        propose(x->b, &(struct record){.type = RECORD_IMPORT_PUBLISHED,
+                                       .queue = q->number,
+                                       .published = *published});
+    return code;
+}
+
+static unsigned
+set_position(struct import *x, const struct record_topic_position *position)
+{
+    const struct queue *q = x->queues[0];
+    if (!topic_position_fits(q->topic, position))
+        return FAILURE_IMPORT_DATA;
+    if (is_in_future(x->b, position->last_ms))
+        return FAILURE_IMPORT_TIME;
+    propose(x->b, &(struct record){.type = RECORD_TOPIC_POSITION,
+                                   .queue = q->number,
+                                   .position = *position});
+    return 0;
+}
+
+/* Publishes an archived message again. The topic has no subscriptions yet, so the message only
+ * enters the archive. */
+static unsigned
+add_archived(struct import *x, const struct record_publish *archived)
+{
+    struct broker *b = x->b;
+    struct queue *q = x->queues[0];
+    const struct topic *t = q->topic;
+    if (t == NULL || t->subscription_count > 0 ||
+        x->tasks[0].moved == x->tasks[0].total ||
+        envelope_read(archived->envelope).sequence != t->end.sequence ||
+        archived->fields.received_ms < t->last_ms)
+        return FAILURE_IMPORT_DATA;
+    if (is_in_future(b, archived->fields.received_ms))
+        return FAILURE_IMPORT_TIME;
+    unsigned code = admit(b, q, archived->encoded.size, false);
+    if (code != 0)
+        return code;
+    struct record record = {
+        .type = RECORD_PUBLISH, .queue = q->number, .publish = *archived};
+    struct record_publish *publish = &record.publish;
+    publish->fields.account = q->tenant->account;
+    publish->dedup = slice_of(NULL, 0);
+    publish->producer = (struct producer_sequence){0};
+    publish->location = topic_next_location(q, publish->fields.received_ms);
+    batch_begin(b, true);
+    publish->encoded = batch_add(b, leader_queue_of(q), &record);
+    topic_publish(b->state, q, publish, NULL, NULL);
+    if (publish->location.is_archived)
+        disk_space_archived(b, q, publish->encoded.size);
+    x->tasks[0].moved++;
+    return 0;
+}
+
+/* A binding whose other end is missing, or that the topic cannot accept, is skipped with a note. */
+static unsigned
+add_binding(struct import *x, const struct import_frame *frame)
+{
+    const struct queue *q = x->queues[0];
+    struct slice queue = frame->binding.queue;
+    struct slice topic = name_plain(frame->name);
+    if (!slice_equal(slice_from_text(q->name),
+                     q->topic != NULL ? frame->name : queue) ||
+        !operate_is_queue_name(queue) || !utf8_is_valid(topic))
+        return FAILURE_IMPORT_DATA;
+    unsigned code = topics_import_binding(
+        x->b, state_queue_by_name(x->b->state, frame->name), &frame->binding);
+    if (code == FAILURE_NO_MEMORY || code == FAILURE_NO_DISK_SPACE)
+        return code;
+    if (code != 0 && code != FAILURE_BOUND)
+        bytes_printf(&x->progress->notes,
+                     "the queue '%.*s' is not bound to the topic '%.*s': %s\n",
+                     (int)queue.size, (const char *)queue.data, (int)topic.size,
+                     (const char *)topic.data, failure_text(code));
+    return 0;
+}
+
+/* Makes the imported queue the dead-letter queue of the named queue, if the dead-letter queue
+ * that the named queue refers to no longer exists. */
+static unsigned
+add_dead_source(struct import *x, struct slice name)
+{
+    const struct state *s = x->b->state;
+    const struct queue *source = state_queue_by_name(s, name);
+    const struct queue *q = x->queues[0];
+    if (q->topic != NULL)
+        return FAILURE_IMPORT_DATA;
+    if (source == NULL || source == q || source->is_dedicated)
+        return 0;
+    uint32_t number = (uint32_t)source->settings[SETTING_DEAD_LETTER_QUEUE];
+    if (number != 0 && state_queue(s, number) == NULL)
+        operate_apply(x->b,
+                      &(struct record){
+                          .type = RECORD_SETTINGS_SET,
+                          .queue = source->number,
+                          .settings = {1, {{SETTING_DEAD_LETTER_QUEUE, q->number}}}});
+    return 0;
+}
+
+static unsigned
+add_frame(struct import *x, const struct import_frame *frame)
+{
+    switch (frame->type) {
+    case IMPORT_MESSAGE:
+        return add_message(x, frame);
+    case IMPORT_PRODUCER:
+        return add_producer(x, &frame->producer);
+    case IMPORT_PUBLISHED:
+        return add_published(x, &frame->published);
+    case IMPORT_POSITION:
+        return set_position(x, &frame->position);
+    case IMPORT_ARCHIVED:
+        return add_archived(x, &frame->archived);
+    case IMPORT_BINDING:
+        return add_binding(x, frame);
+    case IMPORT_DEAD_SOURCE:
+        return add_dead_source(x, frame->name);
+    case IMPORT_HEADER:
+        break;
+    }
+    return FAILURE_IMPORT_DATA;
+}
+
+/* --- Writing --- */
+
+/* Imports frames from the start of `bytes` and advances the cursor in x. Returns the error code of
+ * the frame at which it stopped, or 0 if the bytes or the log entry's capacity are used up. */
+static unsigned
+add_frames(struct import *x, struct slice bytes)
+{
+    struct import_frame frame;
+    for (uint32_t work = 0; work < WRITE_FRAMES_MAX;) {
+        size_t before = bytes.size;
+        enum status status = import_frame_next(&bytes, &frame);
+        if (status != ST_OK)
+            return status == ST_AGAIN ? 0 : FAILURE_IMPORT_DATA;
+        size_t size = before - bytes.size;
+        if (work > 0 && x->b->batches.bytes.size + size > ENTRY_TARGET_BYTES)
+            break;
+        unsigned code = add_frame(x, &frame);
+        if (code != 0)
+            return code;
+        x->tasks[0].cursor.position += size;
+        work += frame.type == IMPORT_BINDING ? BINDING_WEIGHT : 1;
+    }
+    return 0;
+}
+
+/* Proposes the frames at the start of `bytes` and the new cursor in one log entry (invariant M1). */
+static unsigned
+write_entry(struct import *x, struct slice bytes)
+{
+    struct broker *b = x->b;
+    batch_pin(b);
+    unsigned code = add_frames(x, bytes);
+    for (int i = 0; i < 2 && x->queues[i] != NULL; i++)
+        store_task(b, x->queues[i], &x->tasks[i]);
+    batch_unpin(b);
+    if (x->has_new_producers)
+        producers_begin(b, leader_queue_of(x->queues[0]));
+    return code;
+}
+
+/* Discards the incomplete frames of all other imports if the imports together use too much memory.
+ * That happens when imports are abandoned. An import that continues sends its frame again. */
+static void
+limit_pending(struct broker *b, const struct queue *writing)
+{
+    uint64_t total_bytes = 0;
+    LIST_FOREACH (node, &b->state->queues)
+        total_bytes += leader_queue_of(CONTAINER_OF(node, struct queue, in_state))
+                           ->import_pending.size;
+    if (total_bytes <= PENDING_MAX_BYTES)
+        return;
+    LIST_FOREACH (node, &b->state->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (q != writing)
+            bytes_fini(&leader_queue_of(q)->import_pending);
+    }
+}
+
+/* The leader retains received bytes only while they contain no complete frame. After it has
+ * imported some frames, it discards the remaining bytes, and the client sends them again. */
+static unsigned
+write_data(struct import *x, struct slice data)
+{
+    struct bytes *pending = &leader_queue_of(x->queues[0])->import_pending;
+    struct import_frame frame;
+    if (x->b->is_full)
+        return FAILURE_NO_DISK_SPACE;
+    bytes_put_slice(pending, data);
+    struct slice all = slice_of(pending->data, pending->size);
+    struct slice rest = all;
+    if (import_frame_next(&rest, &frame) == ST_AGAIN) {
+        limit_pending(x->b, x->queues[0]);
+        return 0;
+    }
+    unsigned code = write_entry(x, all);
+    bytes_fini(pending);
+    return code;
+}
+
+unsigned
+broker_import_write(struct broker *b,
+                    const struct uuid *task,
+                    uint64_t offset,
+                    struct slice data,
+                    struct import_progress *ret_progress)
+{
+    struct import x = {.b = b, .progress = ret_progress};
+    unsigned code = 0;
+    if (!find_import(&x, task))
+        return FAILURE_NO_TASK;
+    report(&x);
+    if (x.tasks[0].state == TASK_RUNNING && offset == ret_progress->next_offset)
+        code = write_data(&x, data);
+    report(&x);
+    if (code == FAILURE_IMPORT_DATA || code == FAILURE_IMPORT_TIME)
+        return code;
+    ret_progress->waits_for = code;
+    return 0;
+}
+
+unsigned
+broker_import_finish(struct broker *b,
+                     const struct uuid *task,
+                     uint64_t size_bytes,
+                     struct import_progress *ret_progress)
+{
+    struct import x = {.b = b, .progress = ret_progress};
+    if (!find_import(&x, task))
+        return FAILURE_NO_TASK;
+    report(&x);
+    if (ret_progress->offset != size_bytes ||
+        ret_progress->messages != ret_progress->total)
+        return FAILURE_IMPORT_DATA;
+    if (ret_progress->is_finished)
+        return 0;
+    batch_pin(b);
+    for (int i = 0; i < 2 && x.queues[i] != NULL; i++) {
+        struct leader_queue *lq = leader_queue_of(x.queues[i]);
+        end_task(b, lq->queue, &x.tasks[i], TASK_FINISHED);
+        bytes_fini(&lq->import_pending);
+        lq->used_ms = b->clock.time_ms;
+        dispatch_soon(b, lq);
+    }
+    batch_unpin(b);
+    report(&x);
+    return 0;
+}

@@ -1,0 +1,347 @@
+/* Implements queue restore and topic restore. A holdfastd child process converts the backup to an
+ * import stream, and this file sends that stream to the leader in chunks.
+ *
+ * Each reply contains the offset up to which the stream is replicated, and the offset at which the
+ * leader expects the next chunk. Only the bytes after the first offset are retained, which are at
+ * most one message and one chunk. */
+#include "ctl/commands/import.h"
+
+#include "base/limits.h"
+#include "base/now.h"
+#include "base/plural.h"
+#include "base/text.h"
+#include "ctl/cli/answer.h"
+#include "ctl/cli/exit.h"
+#include "ctl/cli/progress.h"
+#include "ctl/commands/commands.h"
+#include "ctl/transport/holdfastd.h"
+#include "ctl/transport/socket.h"
+
+#include <poll.h>
+#include <string.h>
+
+/* A chunk in base64 must fit in LIMIT_CONTROL_LINE_BYTES. */
+#define CHUNK_BYTES        (512u << 10)
+/* A frame of the stream starts with a u8 type and the u32 size of its contents. */
+#define FRAME_HEADER_BYTES 5
+#define RETRY_PAUSE_MS     200
+#define SILENCE_MS         60000 /* The import stops after this time without a reply. */
+#define STALL_MS           300000 /* The import stops after this time without progress. */
+#define CONTINUE_HINT                                                                  \
+    "Run the same command again to continue, or remove the incomplete import with: "   \
+    "holdfastctl task cancel"
+
+struct sender {
+    const struct options *o;
+    struct import_result *result;
+    struct daemon_pipe exporter;
+    struct bytes window; /* The part of the stream that may still have to be sent. */
+    uint64_t
+        window_offset;    /* The offset of that part, counted from the header's end. */
+    struct bytes encoded; /* The current chunk in base64, with a terminating NUL. */
+    struct progress progress;
+    /* The next three fields come from the last reply. */
+    uint64_t next_offset;
+    uint64_t total;
+    char waits_for[256]; /* Why the leader accepts no more data now, or empty. */
+};
+
+/* --- Requests --- */
+
+/* Sends a request, and repeats it for up to SILENCE_MS while no leader replies. Returns CTL_DONE
+ * if a leader has replied, even with an error. The caller must free *reply in any case. */
+static enum ctl_exit
+request(const struct sender *s,
+        int argc,
+        const char *const *argv,
+        struct control_reply *reply)
+{
+    const struct options *o = s->o;
+    bool has_begun = s->result->task[0] != '\0';
+    uint64_t until_ms = now_monotonic_ms() + SILENCE_MS;
+    struct options plain = *o;
+    memset(plain.given, 0,
+           sizeof plain.given); /* The node needs none of the options. */
+    for (;;) {                  /* Bounded by until_ms. */
+        ctl_silence(o, true);
+        enum ctl_exit code = control_request(&plain, argc, argv, reply);
+        ctl_silence(o, false);
+        if (code == CTL_DONE && reply->exit != CTL_NO_LEADER &&
+            reply->exit != CTL_TIMEOUT)
+            return CTL_DONE;
+        if (code != CTL_DONE && !has_begun)
+            return ctl_fail(o, code, "%s", o->state->silenced);
+        if (now_monotonic_ms() >= until_ms)
+            return ctl_fail(o, code == CTL_DONE ? reply->exit : code, "%s%s%s",
+                            code == CTL_DONE ? "there is no leader"
+                                             : o->state->silenced,
+                            has_begun ? ". " CONTINUE_HINT " " : "", s->result->task);
+        control_reply_fini(reply);
+        (void)poll(NULL, 0, RETRY_PAUSE_MS);
+    }
+}
+
+static void
+print_notes(struct sender *s, struct slice text)
+{
+    const uint8_t *end;
+    while (text.size > 0 && (end = memchr(text.data, '\n', text.size)) != NULL) {
+        ctl_progress_end(&s->progress);
+        ctl_note(s->o, "%.*s", (int)(end - text.data), (const char *)text.data);
+        text = slice_of(end + 1, (size_t)(slice_end(text) - end - 1));
+    }
+}
+
+static enum ctl_exit
+read_progress(struct sender *s, const struct control_reply *reply)
+{
+    struct import_result *result = s->result;
+    struct json_object o;
+    json_object_init(&o);
+    s->waits_for[0] = '\0';
+    bool is_valid = reply_parse(slice_of(reply->json.data, reply->json.size), &o) &&
+                    reply_copy_text(&o, "task", result->task, sizeof result->task) &&
+                    reply_copy_text(&o, "queue", result->name, sizeof result->name) &&
+                    reply_copy_text(&o, "waits_for", s->waits_for, sizeof s->waits_for);
+    if (is_valid) {
+        result->is_finished = reply_bool(&o, "finished");
+        result->messages = reply_u64(&o, "messages");
+        result->size_bytes = reply_u64(&o, "offset");
+        s->next_offset = reply_u64(&o, "next_offset");
+        s->total = reply_u64(&o, "total");
+        print_notes(s, slice_of(reply->text.data, reply->text.size));
+    }
+    json_object_fini(&o);
+    return is_valid && s->next_offset >= result->size_bytes &&
+                   s->next_offset - result->size_bytes <= LIMIT_ENTRY_BYTES
+               ? CTL_DONE
+               : ctl_fail(s->o, CTL_FAILED, "cannot parse the node's reply");
+}
+
+/* Runs an import command and stores the progress that it reports. Prints any error, except that
+ * it returns CTL_EXISTS silently. */
+static enum ctl_exit
+call(struct sender *s, int argc, const char *const *argv)
+{
+    struct control_reply reply = {.exit = CTL_FAILED};
+    enum ctl_exit code = request(s, argc, argv, &reply);
+    if (code == CTL_DONE && reply.exit != CTL_DONE) {
+        ctl_progress_end(&s->progress);
+        code = reply.exit == CTL_EXISTS ? CTL_EXISTS : control_print(s->o, &reply);
+    } else if (code == CTL_DONE) {
+        code = read_progress(s, &reply);
+    }
+    control_reply_fini(&reply);
+    return code;
+}
+
+/* --- The stream --- */
+
+static void
+drop(struct bytes *b, size_t size)
+{
+    if (size > 0)
+        memmove(b->data, b->data + size, b->size - size);
+    b->size -= size;
+}
+
+/* Returns the base64 text for `size` bytes of the window from index `at` on. */
+static const char *
+encode(struct sender *s, size_t at, size_t size)
+{
+    bytes_clear(&s->encoded);
+    base64_encode(slice_of(s->window.data + at, size),
+                  bytes_extend(&s->encoded, base64_encoded_size(size)));
+    bytes_put_u8(&s->encoded, 0);
+    return (const char *)s->encoded.data;
+}
+
+static enum ctl_exit
+fail_stream(const struct sender *s)
+{
+    return ctl_fail(s->o, CTL_FAILED,
+                    "the backup does not match the progress of the import: delete the "
+                    "incomplete queue or topic, and start again");
+}
+
+static enum ctl_exit
+send_header(struct sender *s)
+{
+    enum ctl_exit code = daemon_read(s->o, &s->exporter, &s->window, CHUNK_BYTES);
+    if (code != CTL_DONE)
+        return code;
+    if (s->window.size < FRAME_HEADER_BYTES ||
+        get_u32(s->window.data + 1) > s->window.size - FRAME_HEADER_BYTES)
+        return fail_stream(s);
+    size_t size = FRAME_HEADER_BYTES + get_u32(s->window.data + 1);
+    code = call(s, 3, (const char *[]){"import", "begin", encode(s, 0, size)});
+    drop(&s->window, size);
+    return code;
+}
+
+/* Discards the replicated bytes, and fills the window until it has the next chunk or the stream
+ * ends. */
+static enum ctl_exit
+advance_window(struct sender *s)
+{
+    uint64_t offset = s->result->size_bytes;
+    enum ctl_exit code = CTL_DONE;
+    while (code == CTL_DONE && s->window_offset < offset) {
+        code = daemon_read(s->o, &s->exporter, &s->window, CHUNK_BYTES);
+        size_t size = s->window.size < offset - s->window_offset
+                          ? s->window.size
+                          : (size_t)(offset - s->window_offset);
+        if (size == 0)
+            break;
+        drop(&s->window, size);
+        s->window_offset += size;
+    }
+    size_t sent = (size_t)(s->next_offset - offset);
+    if (code == CTL_DONE)
+        code = daemon_read(s->o, &s->exporter, &s->window, sent + CHUNK_BYTES);
+    if (code != CTL_DONE)
+        return code;
+    bool ends_in_frame = sent > 0 && s->window.size <= sent;
+    return s->window_offset != offset || ends_in_frame ? fail_stream(s) : CTL_DONE;
+}
+
+static enum ctl_exit
+send_chunk(struct sender *s)
+{
+    char offset[24];
+    size_t at = (size_t)(s->next_offset - s->window_offset);
+    size_t size = s->window.size - at < CHUNK_BYTES ? s->window.size - at : CHUNK_BYTES;
+    (void)snprintf(offset, sizeof offset, "%llu", (unsigned long long)s->next_offset);
+    return call(s, 5,
+                (const char *[]){"import", "write", s->result->task, offset,
+                                 encode(s, at, size)});
+}
+
+static enum ctl_exit
+send_frames(struct sender *s)
+{
+    uint64_t progress_ms = now_monotonic_ms();
+    bool has_noted_wait = false;
+    enum ctl_exit code;
+    while ((code = advance_window(s)) == CTL_DONE && s->window.size > 0 &&
+           (code = send_chunk(s)) == CTL_DONE) {
+        ctl_progress_update(&s->progress, s->result->messages, s->total);
+        if (s->result->size_bytes > s->window_offset) {
+            progress_ms = now_monotonic_ms();
+            continue;
+        }
+        uint64_t stalled_ms = now_monotonic_ms() - progress_ms;
+        if (stalled_ms >= STALL_MS)
+            return ctl_fail(
+                s->o, CTL_REFUSED,
+                "the import has made no progress for five minutes. %s " CONTINUE_HINT
+                " %s",
+                s->waits_for, s->result->task);
+        if (s->waits_for[0] == '\0')
+            continue;
+        if (stalled_ms >= 1000 && !has_noted_wait) {
+            ctl_progress_end(&s->progress);
+            ctl_note(s->o, "the import is waiting: %s", s->waits_for);
+            has_noted_wait = true;
+        }
+        (void)poll(NULL, 0, RETRY_PAUSE_MS);
+    }
+    return code;
+}
+
+enum ctl_exit
+import_send(const struct options *o,
+            const char *file,
+            const char *name,
+            const char *new_name,
+            struct import_result *ret_result)
+{
+    const char *arguments[] = {"holdfastd", "--backup-export",
+                               file,        "--queue",
+                               name,        new_name != NULL ? "--as" : NULL,
+                               new_name,    NULL};
+    struct sender s = {.o = o, .result = ret_result};
+    *ret_result = (struct import_result){.is_finished = false};
+    enum ctl_exit code = ctl_check_file(o, file);
+    if (code == CTL_DONE)
+        code = daemon_open(o, arguments, &s.exporter);
+    if (code != CTL_DONE)
+        return code;
+    ctl_progress_begin(&s.progress, "import", PROGRESS_COUNT);
+    code = send_header(&s);
+    if (code == CTL_EXISTS)
+        (void)ctl_fail(
+            o, code,
+            "'%s' already exists and was not created from this backup: delete "
+            "it first, or choose another name with --as",
+            name_plain_text(new_name != NULL ? new_name : name));
+    if (code == CTL_DONE && !ret_result->is_finished && ret_result->size_bytes > 0)
+        ctl_note(o, "continuing the import after %llu of %llu messages",
+                 (unsigned long long)ret_result->messages, (unsigned long long)s.total);
+    if (code == CTL_DONE && !ret_result->is_finished)
+        code = send_frames(&s);
+    ctl_progress_end(&s.progress);
+    daemon_close(&s.exporter);
+    bytes_fini(&s.window);
+    bytes_fini(&s.encoded);
+    return code;
+}
+
+enum ctl_exit
+import_finish(const struct options *o, struct import_result *result)
+{
+    struct sender s = {.o = o, .result = result};
+    char size[24];
+    (void)snprintf(size, sizeof size, "%llu", (unsigned long long)result->size_bytes);
+    return call(&s, 4, (const char *[]){"import", "finish", result->task, size});
+}
+
+/* --- queue restore and topic restore --- */
+
+static void
+print_result(const struct options *o, const struct import_result *result)
+{
+    bool is_topic = name_is_topic(slice_from_text(result->name));
+    struct bytes json = {0};
+    struct bytes text = {0};
+    struct json_writer w;
+    json_write_begin(&w, &json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", name_plain_text(result->name));
+    json_put_string(&w, "task", result->task);
+    json_put_u64(&w, "messages", result->messages);
+    json_object_end(&w);
+    bytes_printf(&text, "%s %s is restored with %llu %smessage%s",
+                 is_topic ? "topic" : "queue", name_plain_text(result->name),
+                 (unsigned long long)result->messages, is_topic ? "archived " : "",
+                 plural(result->messages));
+    ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
+    bytes_fini(&json);
+    bytes_fini(&text);
+}
+
+enum ctl_exit
+ctl_restore_queue(const struct options *o, int argc, char **argv)
+{
+    char topic[STORED_NAME_BYTES + 1];
+    const char *name = argv[0];
+    struct import_result result;
+    (void)argc;
+    if (strcmp(o->state->command->noun, "topic") == 0) {
+        (void)snprintf(topic, sizeof topic, TOPIC_NAME_PREFIX "%s",
+                       name_plain_text(name));
+        name = topic;
+    }
+    enum ctl_exit code = import_send(o, argv[1], name, o->new_name, &result);
+    if (code == CTL_DONE && result.is_finished)
+        return ctl_fail(
+            o, CTL_EXISTS,
+            "'%s' has already been restored from this backup: to restore it "
+            "again, delete it first or choose another name with --as",
+            name_plain_text(result.name));
+    if (code == CTL_DONE)
+        code = import_finish(o, &result);
+    if (code == CTL_DONE)
+        print_result(o, &result);
+    return code;
+}

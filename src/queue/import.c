@@ -1,0 +1,375 @@
+/* Encodes and decodes the import stream and the log records of an import, and applies those
+ * records. */
+#include "queue/import.h"
+
+#include "base/topic_name.h"
+#include "queue/backlog_internal.h"
+#include "queue/dedup.h"
+#include "queue/format_version.h"
+#include "queue/metadata.h"
+#include "queue/producer.h"
+#include "queue/record_check.h"
+#include "queue/subscription.h"
+#include "queue/tenant.h"
+
+#include <assert.h>
+
+#define SOURCE_MAX_BYTES 256
+/* An exclusive limit for imported counters. It leaves them space to grow. */
+#define COUNTER_LIMIT    (RECORD_NUMBER_LIMIT / 4)
+
+/* --- Fields that frames and records share --- */
+
+static void
+put_published(struct bytes *out, const struct record_published *published)
+{
+    bytes_put(out, published->id.b, UUID_SIZE);
+    bytes_put_u64(out, published->received_ms);
+    bytes_put_u64(out, published->producer);
+    bytes_put_u64(out, published->seq);
+    bytes_put_slice(out, published->dedup);
+}
+
+static void
+get_published(struct reader *r, struct record_published *published)
+{
+    read_copy(r, published->id.b, UUID_SIZE);
+    published->received_ms = read_u64(r);
+    published->producer = read_u64(r);
+    published->seq = read_u64(r);
+    published->dedup = read_slice(r, reader_left(r));
+}
+
+static bool
+published_is_valid(const struct record_published *published)
+{
+    return published->received_ms < RECORD_TIME_LIMIT &&
+           published->seq <= LIMIT_PRODUCER_SEQ && published->dedup.size <= DEDUP_BYTES;
+}
+
+static void
+put_position(struct bytes *out, const struct record_topic_position *position)
+{
+    bytes_put_u64(out, position->sequence);
+    bytes_put_u64(out, position->last_ms);
+    bytes_put_u64(out, position->since_ms);
+}
+
+static void
+get_position(struct reader *r, struct record_topic_position *position)
+{
+    position->sequence = read_u64(r);
+    position->last_ms = read_u64(r);
+    position->since_ms = read_u64(r);
+}
+
+static bool
+position_is_valid(const struct record_topic_position *position)
+{
+    return position->sequence > 0 && position->sequence < COUNTER_LIMIT &&
+           position->last_ms < RECORD_TIME_LIMIT &&
+           position->since_ms <= position->last_ms + 1;
+}
+
+/* --- The header --- */
+
+/* Appends a frame's type and a placeholder for its size. Returns the offset of the frame. */
+static size_t
+begin_frame(struct bytes *out, enum import_frame_type type)
+{
+    bytes_put_u8(out, (uint8_t)type);
+    bytes_put_u32(out, 0);
+    return out->size - IMPORT_FRAME_HEADER_BYTES;
+}
+
+static void
+end_frame(struct bytes *out, size_t start)
+{
+    put_u32(out->data + start + 1,
+            (uint32_t)(out->size - start - IMPORT_FRAME_HEADER_BYTES));
+}
+
+static void
+put_queue(struct bytes *out, const struct import_queue *q)
+{
+    bytes_put_block(out, q->create.name);
+    bytes_put_block(out, q->create.owner);
+    bytes_put_block(out, q->dead_letter_queue);
+    bytes_put_block(out, q->metadata);
+    bytes_put_u64(out, q->messages);
+    bytes_put_u8(out, q->is_paused);
+    bytes_put_u8(out, (uint8_t)q->create.tier);
+    settings_put(out, q->create.settings);
+    for (int i = 0; i < ROLE_COUNT; i++) {
+        login_secret_encode(out, &q->create.logins[i]);
+        login_secret_encode(out, &q->previous_logins[i].login);
+        bytes_put_u64(out, q->previous_logins[i].until_ms);
+    }
+}
+
+void
+import_header_put(struct bytes *out, const struct import_header *header)
+{
+    size_t start = begin_frame(out, IMPORT_HEADER);
+    bytes_put_u32(out, header->format_version);
+    bytes_put_block(out, header->source);
+    bytes_put_u8(out, header->count);
+    for (uint8_t i = 0; i < header->count; i++)
+        put_queue(out, &header->queues[i]);
+    end_frame(out, start);
+}
+
+static bool
+settings_are_valid(const uint64_t *settings)
+{
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+        if (settings[id] < setting_info(id)->min || settings[id] > setting_hard_max(id))
+            return false;
+    return true;
+}
+
+static enum status
+get_queue(struct reader *r, struct import_queue *q)
+{
+    q->create.name = read_block(r, STORED_NAME_BYTES);
+    q->create.owner = read_block(r, LIMIT_ACCESS_ID_BYTES);
+    q->dead_letter_queue = read_block(r, LIMIT_QUEUE_NAME_BYTES);
+    q->metadata = read_block(r, IMPORT_FRAME_MAX_BYTES);
+    q->messages = read_u64(r);
+    uint8_t is_paused = read_u8(r);
+    uint8_t tier = read_u8(r);
+    if (r->bad || is_paused > 1 || tier > TIER_DEV)
+        return ST_CORRUPT;
+    q->is_paused = is_paused != 0;
+    q->create.tier = (enum queue_tier)tier;
+    enum status status = settings_get(r, q->create.tier, q->create.settings);
+    if (status != ST_OK)
+        return status;
+    for (int i = 0; i < ROLE_COUNT; i++) {
+        login_secret_decode(r, &q->create.logins[i]);
+        login_secret_decode(r, &q->previous_logins[i].login);
+        q->previous_logins[i].until_ms = read_u64(r);
+        if (q->previous_logins[i].until_ms >= RECORD_TIME_LIMIT)
+            return ST_CORRUPT;
+    }
+    bool is_valid =
+        !r->bad && q->messages < COUNTER_LIMIT &&
+        (q->create.owner.size == 0 || record_is_access_id(q->create.owner)) &&
+        metadata_is_valid(q->metadata) && settings_are_valid(q->create.settings);
+    return is_valid ? ST_OK : ST_CORRUPT;
+}
+
+/* Returns true if `dlq` is the name NAME.dlq for the queue `name`. */
+static bool
+is_dlq_name(struct slice dlq, struct slice name)
+{
+    return !name_is_topic(name) && dlq.size > name.size &&
+           slice_equal(slice_of(dlq.data, name.size), name) &&
+           slice_equal(slice_of(dlq.data + name.size, dlq.size - name.size),
+                       slice_from_text(SUBSCRIPTION_DLQ_SUFFIX));
+}
+
+enum status
+import_header_get(struct slice frame, struct import_header *ret_header)
+{
+    struct reader r = reader_of(frame);
+    uint8_t type = read_u8(&r);
+    uint32_t size = read_u32(&r);
+    if (r.bad || type != IMPORT_HEADER || size != reader_left(&r))
+        return ST_CORRUPT;
+    ret_header->format_version = read_u32(&r);
+    if (ret_header->format_version > FORMAT_VERSION_CURRENT)
+        return ST_VERSION;
+    ret_header->source = read_block(&r, SOURCE_MAX_BYTES);
+    ret_header->count = read_u8(&r);
+    if (ret_header->count < 1 || ret_header->count > 2)
+        return ST_CORRUPT;
+    for (uint8_t i = 0; i < ret_header->count; i++) {
+        enum status status = get_queue(&r, &ret_header->queues[i]);
+        if (status != ST_OK)
+            return status;
+    }
+    bool has_valid_names =
+        ret_header->count == 1 || is_dlq_name(ret_header->queues[1].create.name,
+                                              ret_header->queues[0].create.name);
+    return reader_done(&r) && has_valid_names ? ST_OK : ST_CORRUPT;
+}
+
+/* --- The other frames --- */
+
+void
+import_frame_put(struct bytes *out, const struct import_frame *frame)
+{
+    size_t start = begin_frame(out, frame->type);
+    bytes_put_block(out, frame->name);
+    if (frame->type == IMPORT_MESSAGE) {
+        bytes_put_u8(out, frame->message.queue);
+        bytes_put_u64(out, frame->message.segment);
+        bytes_put_slice(out, frame->message.stored.encoded);
+    } else if (frame->type == IMPORT_PRODUCER) {
+        record_producer_put(out, &frame->producer);
+    } else if (frame->type == IMPORT_PUBLISHED) {
+        put_published(out, &frame->published);
+    } else if (frame->type == IMPORT_POSITION) {
+        put_position(out, &frame->position);
+    } else if (frame->type == IMPORT_ARCHIVED) {
+        bytes_put_slice(out, frame->archived.encoded);
+    } else if (frame->type == IMPORT_BINDING) {
+        subscription_encode(out, RECORD_SUBSCRIPTION_SET, &frame->binding);
+    }
+    end_frame(out, start);
+}
+
+/* A body may be corrupt only if the message is a dead letter for that reason. */
+static bool
+get_message(struct reader *r, struct import_frame *frame)
+{
+    struct stored_message *stored = &frame->message.stored;
+    frame->message.queue = read_u8(r);
+    frame->message.segment = read_u64(r);
+    return !r->bad && frame->message.queue < 2 &&
+           stored_message_decode(read_slice(r, reader_left(r)), frame->message.segment,
+                                 stored) == ST_OK &&
+           (stored->message.dead_reason == DEAD_DAMAGED ||
+            stored_message_is_intact(stored));
+}
+
+static bool
+get_archived(struct reader *r, struct record_publish *publish)
+{
+    struct slice rest = read_slice(r, reader_left(r));
+    return topic_read_message(&rest, publish) == ST_OK && rest.size == 0 &&
+           publish->envelope.size > 0 && record_publish_is_intact(publish);
+}
+
+/* Decodes and validates the fields that follow the frame's name. */
+static bool
+get_fields(struct reader *r, struct import_frame *frame)
+{
+    switch (frame->type) {
+    case IMPORT_MESSAGE:
+        return get_message(r, frame);
+    case IMPORT_PRODUCER:
+        record_producer_get(r, &frame->producer);
+        return record_producer_is_valid(&frame->producer) &&
+               frame->producer.generation < COUNTER_LIMIT;
+    case IMPORT_PUBLISHED:
+        get_published(r, &frame->published);
+        return published_is_valid(&frame->published);
+    case IMPORT_POSITION:
+        get_position(r, &frame->position);
+        return position_is_valid(&frame->position);
+    case IMPORT_ARCHIVED:
+        return get_archived(r, &frame->archived);
+    case IMPORT_BINDING:
+        subscription_decode(r, RECORD_SUBSCRIPTION_SET, &frame->binding);
+        return !r->bad &&
+               record_subscription_is_valid(RECORD_SUBSCRIPTION_SET, &frame->binding);
+    case IMPORT_DEAD_SOURCE:
+        return true;
+    case IMPORT_HEADER:
+        break;
+    }
+    return false;
+}
+
+enum status
+import_frame_next(struct slice *bytes, struct import_frame *ret_frame)
+{
+    struct reader r = reader_of(*bytes);
+    uint8_t type = read_u8(&r);
+    uint32_t size = read_u32(&r);
+    if (r.bad)
+        return ST_AGAIN;
+    if (type <= IMPORT_HEADER || type > IMPORT_DEAD_SOURCE ||
+        size > IMPORT_FRAME_MAX_BYTES)
+        return ST_CORRUPT;
+    struct reader contents = reader_of(read_slice(&r, size));
+    if (r.bad)
+        return ST_AGAIN;
+    ret_frame->type = (enum import_frame_type)type;
+    ret_frame->name = read_block(&contents, STORED_NAME_BYTES);
+    if (contents.bad || !get_fields(&contents, ret_frame) || !reader_done(&contents))
+        return ST_CORRUPT;
+    *bytes = slice_of(r.at, reader_left(&r));
+    return ST_OK;
+}
+
+/* --- Records --- */
+
+void
+import_record_put(struct bytes *out, const struct record *record)
+{
+    if (record->type == RECORD_IMPORT_PUBLISHED) {
+        put_published(out, &record->published);
+    } else if (record->type == RECORD_TOPIC_POSITION) {
+        put_position(out, &record->position);
+    } else {
+        bytes_put_u64(out, record->import.order);
+        bytes_put_u32(out, record->import.source_queue);
+        bytes_put_u64(out, record->import.segment);
+        bytes_put_slice(out, record->import.stored);
+    }
+}
+
+void
+import_record_get(struct reader *r, struct record *record)
+{
+    if (record->type == RECORD_IMPORT_PUBLISHED) {
+        get_published(r, &record->published);
+    } else if (record->type == RECORD_TOPIC_POSITION) {
+        get_position(r, &record->position);
+    } else {
+        record->import.order = read_u64(r);
+        record->import.source_queue = read_u32(r);
+        record->import.segment = read_u64(r);
+        record->import.stored = read_slice(r, reader_left(r));
+    }
+}
+
+bool
+import_record_is_valid(const struct record *record)
+{
+    struct stored_message stored;
+    if (record->type == RECORD_IMPORT_PUBLISHED)
+        return published_is_valid(&record->published);
+    if (record->type == RECORD_TOPIC_POSITION)
+        return position_is_valid(&record->position);
+    return record->import.order < RECORD_NUMBER_LIMIT &&
+           stored_message_decode(record->import.stored, record->import.segment,
+                                 &stored) == ST_OK;
+}
+
+struct message *
+import_message(struct state *s, struct queue *q, const struct record_import *fields)
+{
+    struct stored_message stored;
+    enum status status =
+        stored_message_decode(fields->stored, fields->segment, &stored);
+    assert(status == ST_OK && q->topic == NULL &&
+           "the record imports an invalid message, or imports a message into a topic");
+    (void)status;
+    stored.message.order = fields->order;
+    stored.message.delivery.source_queue = fields->source_queue;
+    stored.message.fields.account = q->tenant->account;
+    return backlog_make_resident(s, q, &stored);
+}
+
+void
+import_published(struct state *s,
+                 struct queue *q,
+                 const struct record_published *fields)
+{
+    struct record_publish publish = {
+        .id = fields->id,
+        .fields = message_fields_default(),
+        .dedup = fields->dedup,
+        .producer = {.producer = fields->producer, .seq = fields->seq},
+    };
+    publish.fields.received_ms = fields->received_ms;
+    publish.fields.account = q->tenant->account;
+    if (fields->dedup.size > 0)
+        dedup_add(s, q, &publish);
+    if (fields->seq != 0)
+        producer_add_publish(s, q, &publish);
+}

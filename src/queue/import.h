@@ -1,0 +1,123 @@
+/* Defines the import stream, which carries one queue or topic into a running cluster.
+ * backup/export.h produces the stream, and broker/import.h consumes it.
+ *
+ * The stream is a sequence of frames, each with a u8 type, the u32 size of its contents, and
+ * those contents. The first frame is the header. A frame refers to other queues by name, because
+ * queue numbers differ between clusters. man/holdfast-files.5 has the byte tables.
+ *
+ * The decoders treat their input as untrusted. Any thread may encode and decode. */
+#ifndef HF_QUEUE_IMPORT_H
+#define HF_QUEUE_IMPORT_H
+
+#include "queue/stored_message.h"
+
+#define IMPORT_FRAME_HEADER_BYTES 5
+/* The maximum size of a frame's contents. The record for such a frame fits in a log entry. */
+#define IMPORT_FRAME_MAX_BYTES    (29u << 18)
+/* Stands for a queue that does not exist in the target cluster. No queue can have this number. */
+#define IMPORT_MISSING_QUEUE      UINT32_MAX
+
+enum import_frame_type {
+    IMPORT_HEADER = 1,
+    IMPORT_MESSAGE = 2,  /* A waiting message or a dead letter. */
+    IMPORT_PRODUCER = 3, /* A producer without its in-flight window. */
+    /* A deduplication id, or one publish in the in-flight window of a producer. */
+    IMPORT_PUBLISHED = 4,
+    IMPORT_POSITION = 5, /* The topic's next sequence number and its times. */
+    IMPORT_ARCHIVED = 6, /* The next message in the topic's archive. */
+    IMPORT_BINDING =
+        7, /* A subscription that has the queue or topic as one of its ends. */
+    /* Names a queue that sent its dead letters to the imported queue. */
+    IMPORT_DEAD_SOURCE = 8,
+};
+
+/* The definition of an imported queue or topic. The slices are borrowed. */
+struct import_queue {
+    /* create.logins has the current credentials. The dead-letter-queue setting is ignored. */
+    struct record_queue_create create;
+    struct previous_login previous_logins[ROLE_COUNT];
+    struct slice dead_letter_queue; /* The name of that queue, or empty. */
+    struct slice metadata;
+    bool is_paused;
+    /* The number of IMPORT_MESSAGE or IMPORT_ARCHIVED frames for this queue or topic. */
+    uint64_t messages;
+};
+
+struct import_header {
+    uint32_t format_version; /* The format version of the exported state. */
+    /* Identifies the exported state. Streams with equal headers must be entirely equal. */
+    struct slice source;
+    /* 2 for a dedicated queue (queue/subscription.h), whose NAME.dlq is then the second element
+     * of `queues`. Otherwise 1. */
+    uint8_t count;
+    struct import_queue queues[2];
+};
+
+/* A frame after the header. The slices are borrowed. */
+struct import_frame {
+    enum import_frame_type type;
+    /* For IMPORT_MESSAGE, the name of the queue that dead-lettered the message, or empty. For
+     * IMPORT_BINDING, the topic's stored name. For IMPORT_DEAD_SOURCE, the queue's name. */
+    struct slice name;
+    union {
+        struct {
+            uint8_t
+                queue; /* The index of the message's queue in import_header.queues. */
+            uint64_t
+                segment; /* The segment id that the stored message's checksum covers. */
+            struct stored_message stored; /* Encoding uses only stored.encoded. */
+        } message;
+        struct record_producer producer;
+        struct record_published published;
+        struct record_topic_position position;
+        struct record_publish archived; /* Encoding uses only archived.encoded. */
+        /* The position's cursor is ignored. If position.from_ms is not 0, the subscription still
+         * needs the topic's messages from that time on. */
+        struct subscription_fields binding;
+    };
+};
+
+/* Appends the header frame. */
+void import_header_put(struct bytes *out, const struct import_header *header);
+
+/* Decodes exactly one header frame into ret_header, which borrows from `frame`. Returns ST_VERSION
+ * if the stream needs a newer version of Holdfast, and ST_CORRUPT if the frame is invalid. */
+enum status import_header_get(struct slice frame,
+                              struct import_header *ret_header) MUST_USE;
+
+/* Appends a frame. */
+void import_frame_put(struct bytes *out, const struct import_frame *frame);
+
+/* Decodes the frame at the start of *bytes and advances *bytes past it. ret_frame borrows from the
+ * input. Returns ST_AGAIN if the frame is incomplete, and ST_CORRUPT if it is invalid or a checksum
+ * is wrong. On failure, *bytes is unchanged. */
+enum status import_frame_next(struct slice *bytes,
+                              struct import_frame *ret_frame) MUST_USE;
+
+/* --- State operations --- */
+
+/* Applies an IMPORT_MESSAGE record and returns the new message, which is charged to the queue's
+ * tenant. A message whose id is in use is handled as in backlog_page_in(). Returns NULL if the
+ * message is discarded as a duplicate. */
+struct message *
+import_message(struct state *s, struct queue *q, const struct record_import *fields);
+
+/* Applies an IMPORT_PUBLISHED record. If the record has a deduplication id, no other
+ * deduplication id of q may belong to the same message id. */
+void import_published(struct state *s,
+                      struct queue *q,
+                      const struct record_published *fields);
+
+/* --- Internal to src/queue --- */
+
+/* Appends the fields of an IMPORT_MESSAGE, IMPORT_PUBLISHED or TOPIC_POSITION record. */
+void import_record_put(struct bytes *out, const struct record *record);
+
+/* Decodes the output of import_record_put() according to record->type. Sets r->bad if the input is
+ * truncated. */
+void import_record_get(struct reader *r, struct record *record);
+
+/* Returns true if the fields of such a record are within their ranges. */
+bool import_record_is_valid(const struct record *record);
+
+#endif
