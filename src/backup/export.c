@@ -501,6 +501,13 @@ select_queues(struct exporter *e)
     if (strlen(name) > max)
         return backup_fail(o, EXIT_USAGE,
                            "--as: the name can have at most %zu characters", max);
+    if (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 &&
+        queue_dead_target(e->state, q) == NULL)
+        (void)fprintf(
+            stderr,
+            "holdfastd: the backup does not contain the dead-letter queue of "
+            "'%s', so the restored queue has none: see 'holdfastctl queue set'\n",
+            q->name);
     e->queues[0] = q;
     e->queues[1] = q->is_dedicated ? queue_dead_target(e->state, q) : NULL;
     (void)snprintf(e->names[0], sizeof e->names[0], "%s%s",

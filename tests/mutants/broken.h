@@ -164,6 +164,8 @@ enum broken {
     BROKEN_SPLIT,
     BROKEN_OUTCOME,
 
+    BROKEN_IMPORT_RESTART, /* A new leader ignores the cursor of an import. */
+
     /* The mutant of client batches, which tests/sim/mutant.c describes. */
     BROKEN_BATCH_UNLOGGED,
 

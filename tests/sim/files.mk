@@ -43,6 +43,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/disk.c tests/sim/disk.h \
 	tests/sim/disk_faults.c \
 	tests/sim/disk_snapshot.c \
+	tests/sim/importer.c \
 	tests/sim/link.c \
 	tests/sim/main.c \
 	tests/sim/mutant.c tests/sim/mutant.h \
@@ -100,7 +101,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=publish_one \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \
-	-Wl,--wrap=archive_evict \
+	-Wl,--wrap=archive_evict,--wrap=import_reserve_orders \
 	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=temporary_check,--wrap=settle_message,--wrap=publish_handle,--wrap=msg_history_set_text \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready
 tests_sim_holdfast_sim_LDADD = tests/sim/libsmall.a $(BROKER_LIBS) $(RAFT_LIBS)

@@ -554,6 +554,11 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_REVOKE,
      .plan = "1000 cut f1>leader 500, 2000 cut f2>leader 500, 3000 cut f1>leader 500, "
              "4000 cut f2>leader 500, 5000 cut f1>leader 500, 6000 cut f2>leader 500"},
+    /* The mutant of imports. */
+    {.name = "import-restart",
+     .what = "a new leader starts an import from the beginning",
+     .broken = BROKEN_IMPORT_RESTART,
+     .plan = "2500 kill leader 100, 4500 kill leader 100"},
 };
 
 size_t

@@ -84,6 +84,7 @@ enum sim_event_type {
     EVENT_CHECK,
     EVENT_HEAL,
     EVENT_END,
+    EVENT_IMPORTER,
 };
 
 struct sim_event {
@@ -146,6 +147,7 @@ struct sim_archive;  /* archive.c */
 struct sim_disk;     /* disk.c */
 struct sim_conn;     /* conn.h */
 struct sim_client;   /* client.h */
+struct sim_importer; /* importer.c */
 struct sim_nemesis;  /* nemesis.c */
 struct sim_operator; /* operator.c */
 
@@ -266,6 +268,7 @@ struct sim {
     struct sim_node nodes[SIM_NODES_MAX + 1];
     struct sim_nemesis *nemesis;
     struct sim_operator *operator;
+    struct sim_importer *importer; /* NULL if the run has no import. */
     uint64_t link_free_us[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1];
     bool is_healed;
     bool has_queue;
@@ -491,6 +494,16 @@ uint8_t sim_durability(const struct sim *s, uint8_t chosen);
 
 /* Ends the fault phase. A second call stops the publishers. */
 void sim_heal(struct sim *s);
+
+/* importer.c */
+void sim_importer_open(struct sim *s);
+void sim_importer_close(struct sim *s);
+
+/* Performs the next step of the import. */
+void sim_importer_event(struct sim *s);
+
+/* Checks the imported queue at the end of a run. */
+void sim_importer_finish(struct sim *s, const struct sim_node *leader);
 
 /* operator.c */
 void sim_operator_open(struct sim *s);

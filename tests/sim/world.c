@@ -218,6 +218,9 @@ dispatch(struct sim *s, struct sim_event *e)
     case EVENT_OPERATOR:
         sim_operator_event(s);
         break;
+    case EVENT_IMPORTER:
+        sim_importer_event(s);
+        break;
     case EVENT_CHECK:
         checker_all_nodes(s->checker, s);
         sim_check_convergence(s);
@@ -272,6 +275,7 @@ close_world(struct sim *s)
     sim_clients_close(s);
     sim_conns_free(s);
     sim_operator_close(s);
+    sim_importer_close(s);
     sim_nemesis_close(s);
     oracle_free(s->oracle);
     pull_free(s);
@@ -355,6 +359,7 @@ make_world(const struct sim_options *options)
     s->oracle = oracle_new();
     sim_nemesis_open(s);
     sim_operator_open(s);
+    sim_importer_open(s);
     open_world(s);
     sim_clients_open(s);
     return s;

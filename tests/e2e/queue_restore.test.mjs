@@ -1,0 +1,162 @@
+// Tests `queue restore`, `topic restore` and `backup -` on a cluster that pages out almost every message.
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { Cluster, program, until } from "./lib.mjs";
+import { byKey, holdfastctl, numbered, Topics } from "./subscriptions.mjs";
+
+const t = new Topics();
+const path = (name) => join(t.cluster.dir, name);
+const bodies = (messages) => messages.map((m) => m.body);
+const bindings = async (topic) => (await t.json(`subscription list --topic ${topic}`)).subscriptions;
+let backups = 0;
+
+async function backup(...options) {
+  const file = path(`backup-${backups++}`);
+  await t.json("backup", file, ...options);
+  return file;
+}
+
+/** Returns the header frame and the remaining frames of a queue's import stream. */
+function exported(file, name) {
+  const stream = execFileSync(program("server", "holdfastd"), ["--backup-export", file, "--queue", name]);
+  const size = 5 + stream.readUInt32LE(1);
+  return { header: stream.subarray(0, size).toString("base64"), frames: stream.subarray(size) };
+}
+
+/** Runs holdfastctl on the admin port with a new access key that has the permissions in `rules`. */
+async function withKey(id, rules, line) {
+  writeFileSync(path(id), `${id}:${(await t.json(`key create ${id} --allow`, rules)).secret}\n`, { mode: 0o600 });
+  const url = t.cluster.info.nodes[2].admin;
+  return holdfastctl([...line.split(" "), "--url", url, "--ca", t.cluster.info.ca, "--key-file", path(id)]);
+}
+
+before(async () => {
+  t.cluster = await Cluster.up({ set: { "resident-bytes": 8192 } });
+  t.node = 1;
+}, { timeout: 120000 });
+after(() => t.cluster?.down());
+
+test("a deleted queue returns with its settings, passwords, order, dead letters and in-flight messages", async () => {
+  await t.json("queue create orders lease-secs=77 key-mode=ordered max-ws-msg-len=1048576");
+  await t.json("queue tag orders team=billing");
+  const sent = [...numbered(300), { body: "x".repeat(900000), publisherkey: "k0" }, { body: "later", delay: 3600 }];
+  const ids = await t.publish("orders", sent);
+  const consumer = await t.client("orders", "subscriber", { capacity: 1 });
+  const dead = await consumer.message();
+  await consumer.ask({ id: dead.id, ack: 0 });
+  await consumer.message();
+  await until(async () => JSON.parse((await t.ctl("backup", path("probe"), "--yes", "--json")).out).backlog_segments > 0);
+  const was = await t.show("orders");
+  const file = await backup();
+  await t.refused(5, /'orders' already exists.*--as/, `queue restore orders ${file}`);
+  await t.refused(4, /the backup has no queue 'absent'/, `queue restore absent ${file}`);
+  await t.refused(2, /queue name must have/, `queue restore orders ${file} --as a/b`);
+  await t.json("queue delete orders --yes");
+  consumer.drop();
+
+  assert.equal((await t.json(`queue restore orders ${file}`)).messages, sent.length);
+  await t.refused(5, /already been restored/, `queue restore orders ${file}`);
+  const now = await t.show("orders");
+  assert.deepEqual([now.settings, now.tags], [was.settings, { team: "billing" }]);
+  assert.deepEqual((await t.json("dlq list --queue orders")).messages.map((m) => m.id), [dead.id]);
+  const got = await t.consume("orders", 300);
+  assert.deepEqual(byKey(got), byKey(sent.slice(1, 301)));
+  assert.deepEqual(got.map((m) => m.id).sort(), ids.slice(1, 301).sort());
+  assert.equal((await t.show("orders")).delayed, 1);
+});
+
+test("an import is closed to clients, ignores repeated data, continues after a failover, and can be cancelled", async () => {
+  await t.json("queue create jobs");
+  await t.publish("jobs", numbered(200));
+  const file = await backup("--queue", "jobs");
+  const { header, frames } = exported(file, "jobs");
+  const half = frames.subarray(0, frames.length / 2).toString("base64");
+  await t.json("queue delete jobs --yes");
+
+  let { task } = await t.ask("import begin", header);
+  const corrupt = Buffer.from(frames);
+  corrupt[corrupt.length - 5] ^= 1;
+  assert.match((await t.ask(`import write ${task} 0`, corrupt.toString("base64"))).error, /invalid or incomplete/);
+  assert.match((await t.ask(`import finish ${task} ${frames.length}`)).error, /invalid or incomplete/);
+  assert.equal((await t.json(`task cancel ${task}`)).state, "cancelled");
+  await t.refused(4, /no queue/, "queue show jobs");
+
+  ({ task } = await t.ask("import begin", header));
+  const first = await t.ask(`import write ${task} 0`, half);
+  assert.deepEqual(await t.ask(`import write ${task} 0`, half), first);
+  assert.deepEqual((await t.json("task list --queue jobs")).tasks.map((x) => [x.kind, x.state, x.moved, x.total]), [["import", "running", first.messages, 200]]);
+  const early = await t.client("jobs", "subscriber", { capacity: 1 }).catch(() => null);
+  assert.notEqual(early?.loginReply.status, "Success.");
+  early?.drop();
+  await t.failOver();
+  const resumed = await t.ctl(`queue restore jobs ${file}`);
+  assert.match(resumed.err, new RegExp(`continuing the import after ${first.messages} of 200`));
+  assert.deepEqual(bodies(await t.consume("jobs", 200)), bodies(numbered(200)));
+  assert.equal((await t.show("jobs")).messages, 0);
+});
+
+test("a queue and its dead-letter queue are linked again by name", async () => {
+  await t.json("queue create failed");
+  await t.json("queue create work dead-letter-queue=failed");
+  await t.publish("work", numbered(3));
+  await t.consume("work", 3, { ack: 0 });
+  const file = await backup();
+  for (const name of ["work", "failed"]) await t.json(`queue delete ${name} --yes`);
+  assert.match((await t.ctl(`queue restore work ${file}`)).err, /dead-letter queue 'failed' does not exist/);
+  await t.json(`queue restore failed ${file}`);
+  assert.equal((await t.show("work")).settings["dead-letter-queue"], "failed");
+  await t.json("msg move --queue failed --yes");
+  assert.deepEqual(bodies(await t.consume("work", 3)), ["0", "1", "2"]);
+});
+
+test("a topic returns with its archive and bindings, and a subscription catches up from that archive", async () => {
+  const topic = await t.pair("cms");
+  await t.json(`subscription create gone --topic ${topic}`);
+  await t.publish(topic, numbered(20));
+  await t.consume("cms", 20);
+  await t.json("queue create marker"); // Advances the time of the state past that of the last message.
+  const file = await backup("--with-archive");
+  await t.json(`topic delete ${topic} --yes`);
+  await t.json("queue delete gone --yes");
+  const restored = await t.ctl(`topic restore ${topic} ${file}`);
+  assert.match(restored.out, /20 archived messages/);
+  assert.match(restored.err, /'gone' is not bound/);
+  await t.publish(topic, numbered(2, 20));
+  assert.deepEqual(byKey(await t.consume("cms", 2)), byKey(numbered(2, 20)));
+  const since = new Date((await t.json(`topic show ${topic}`)).archive.since_ms).toISOString();
+  await t.json(`replay start --subscription cms --from ${since}`);
+  assert.deepEqual(byKey(await t.consume("cms", 22)), byKey(numbered(22)));
+
+  await t.json(`queue restore gone ${file}`);
+  assert.equal((await bindings(topic)).length, 2);
+  assert.equal((await t.show("gone.dlq")).kind, "dlq");
+  assert.deepEqual(byKey(await t.consume("gone", 22)), byKey(numbered(22)));
+});
+
+test("only an administrator of the cluster can restore, also under a new name and over the admin port", async () => {
+  await t.json("queue create mail");
+  await t.publish("mail", numbered(5));
+  const file = await backup("--queue", "mail");
+  assert.equal((await withKey("narrow", "mail*:admin", `queue restore mail ${file} --as mail2`)).code, 8);
+  const allowed = await withKey("wide", "*:admin", `queue restore mail ${file} --as mail2`);
+  assert.equal(allowed.out, "queue mail2 is restored with 5 messages\n", allowed.err);
+  t.made.mail2 = t.made.mail;
+  assert.deepEqual(bodies(await t.consume("mail2", 5)), bodies(numbered(5)));
+  assert.equal((await t.show("mail")).messages, 5);
+});
+
+test("backup - writes a valid backup to standard output, and a truncated backup restores nothing", async () => {
+  for (const options of [["--with-archive"], ["--queue", "mail"]]) {
+    const args = ["backup", "-", ...options, "--socket", t.cluster.info.nodes[t.node].socket];
+    const result = spawnSync(program("ctl", "holdfastctl"), args, { maxBuffer: 1 << 28, env: { ...process.env, TMPDIR: t.cluster.dir } });
+    assert.equal(result.status, 0, String(result.stderr));
+    writeFileSync(path("piped"), result.stdout);
+    assert.match((await holdfastctl(["backup", "verify", path("piped")])).out, /queue mail +5 messages/);
+  }
+  writeFileSync(path("short"), readFileSync(path("piped")).subarray(0, -1));
+  await t.refused(1, /incomplete/, `queue restore mail ${path("short")} --as mail3`);
+  await t.refused(4, /no queue/, "queue show mail3");
+});
