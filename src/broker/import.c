@@ -180,8 +180,8 @@ resolve_dead_letter_queue(const struct import *x, const struct import_queue *fro
     const struct queue *q = state_queue_by_name(x->b->state, name);
     if (name.size == 0)
         return 0;
-    if (q != NULL && q->topic == NULL &&
-        (q == x->queues[1] || queue_of_dlq(x->b->state, q) == NULL))
+    if (q != NULL && q->topic == NULL && q->fence.phase == FENCE_NONE &&
+        queue_of_dlq(x->b->state, q) == NULL)
         return q->number;
     if (operate_is_queue_name(name))
         bytes_printf(
@@ -472,7 +472,8 @@ add_dead_source(struct import *x, struct slice name)
     const struct queue *q = x->queues[0];
     if (q->topic != NULL)
         return FAILURE_IMPORT_DATA;
-    if (source == NULL || source == q || source->is_dedicated)
+    if (source == NULL || source == q || source->is_dedicated ||
+        source->fence.phase != FENCE_NONE)
         return 0;
     uint32_t number = (uint32_t)source->settings[SETTING_DEAD_LETTER_QUEUE];
     if (number != 0 && state_queue(s, number) == NULL)

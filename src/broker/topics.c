@@ -6,7 +6,6 @@
 
 #include "base/minmax.h"
 #include "broker/audit.h"
-#include "broker/fence.h"
 #include "broker/internal.h"
 #include "broker/operate.h"
 #include "broker/quota.h"
@@ -93,11 +92,20 @@ admit_bytes(const struct broker *b, uint64_t growth_bytes)
     return storage_quota_check(b, t, growth_bytes, false);
 }
 
+/* Returns true if a subscription must not refer to q, which may be NULL. Only an import may refer
+ * to a queue or topic that is being imported. */
+static bool
+is_blocked(const struct queue *q, bool is_import)
+{
+    return q != NULL && queue_is_fenced(q) && !(is_import && queue_is_importing(q));
+}
+
 /* Stores the options in the SUBSCRIPTION_SET record, and charges their memory to the current actor.
  * The other fields of the record must be set. Returns 0 or an error code. */
 static unsigned
 set_options(const struct broker *b,
             const struct subscription_options *options,
+            bool is_import,
             struct record *record)
 {
     struct subscription_fields *fields = &record->subscription;
@@ -105,9 +113,9 @@ set_options(const struct broker *b,
     unsigned code = check_options(options);
     if (code != 0)
         return code;
-    if (queue_is_fenced(state_queue(b->state, record->queue)) ||
-        fence_blocks_name(b->state, fields->queue) ||
-        fence_blocks_name(b->state, options->fallback))
+    if (is_blocked(state_queue(b->state, record->queue), is_import) ||
+        is_blocked(state_queue_by_name(b->state, fields->queue), is_import) ||
+        is_blocked(state_queue_by_name(b->state, options->fallback), is_import))
         return FAILURE_MOVING;
     struct predicate *predicate =
         predicate_compile(options->language, options->filter, NULL);
@@ -160,6 +168,7 @@ plan_subscription(struct broker *b,
                   struct slice queue,
                   const struct subscription_options *options,
                   uint64_t from_ms,
+                  bool is_import,
                   struct record *ret_record)
 {
     assert(b->is_leading);
@@ -182,7 +191,7 @@ plan_subscription(struct broker *b,
                      .cursor = topic_seek(topic->topic, from_ms),
                      .from_ms = min_u64(from_ms, b->clock.time_ms)},
     };
-    return set_options(b, options, ret_record);
+    return set_options(b, options, is_import, ret_record);
 }
 
 /* Adds and applies a SUBSCRIPTION_SET record, and returns the resulting subscription. The record
@@ -210,7 +219,8 @@ broker_bind(struct broker *b,
     const struct queue *q = state_queue_by_name(b->state, queue);
     if (!operate_is_queue_name(queue))
         return FAILURE_NAME;
-    unsigned code = plan_subscription(b, topic, queue, options, from_ms, &record);
+    unsigned code =
+        plan_subscription(b, topic, queue, options, from_ms, false, &record);
     if (code != 0)
         return code;
     if (q == NULL && !options->outlives_queue)
@@ -238,7 +248,7 @@ topics_import_binding(struct broker *b,
     struct record record;
     struct subscription_fields *fields = &record.subscription;
     unsigned code =
-        plan_subscription(b, topic, from->queue, &from->options, 0, &record);
+        plan_subscription(b, topic, from->queue, &from->options, 0, true, &record);
     if (code != 0)
         return code;
     if (state_queue_by_name(b->state, from->queue) == NULL &&
@@ -280,7 +290,7 @@ broker_set_subscription(struct broker *b,
     record.type = RECORD_SUBSCRIPTION_SET;
     record.queue = sub->topic->number;
     record.subscription = sub->fields;
-    unsigned code = set_options(b, options, &record);
+    unsigned code = set_options(b, options, false, &record);
     if (code != 0)
         return code;
     batch_pin(b);
@@ -392,7 +402,7 @@ broker_create_subscription(struct broker *b, const struct subscription_spec *spe
     if (queue.name.size + SUFFIX_BYTES > LIMIT_QUEUE_NAME_BYTES)
         return FAILURE_NAME;
     code = plan_subscription(b, state_topic_by_name(b->state, spec->topic), queue.name,
-                             &spec->options, spec->from_ms, &subscribe);
+                             &spec->options, spec->from_ms, false, &subscribe);
     if (code != 0)
         return code;
     struct queue_spec dlq = spec_of_dlq(&queue, dlq_name);
