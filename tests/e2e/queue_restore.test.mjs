@@ -108,7 +108,7 @@ test("a queue and its dead-letter queue are linked again by name", async () => {
   assert.match((await t.ctl(`queue restore work ${file}`)).err, /dead-letter queue 'failed' does not exist/);
   await t.json(`queue restore failed ${file}`);
   assert.equal((await t.show("work")).settings["dead-letter-queue"], "failed");
-  await t.json("msg move --queue failed --yes");
+  await t.json("msg move --queue failed");
   assert.deepEqual(bodies(await t.consume("work", 3)), ["0", "1", "2"]);
 });
 
@@ -126,7 +126,7 @@ test("a topic returns with its archive and bindings, and a subscription catches 
   assert.match(restored.err, /'gone' is not bound/);
   await t.publish(topic, numbered(2, 20));
   assert.deepEqual(byKey(await t.consume("cms", 2)), byKey(numbered(2, 20)));
-  const since = new Date((await t.json(`topic show ${topic}`)).archive.since_ms).toISOString();
+  const since = new Date((await t.json(`topic show ${topic}`)).archive_since_ms).toISOString();
   await t.json(`replay start --subscription cms --from ${since}`);
   assert.deepEqual(byKey(await t.consume("cms", 22)), byKey(numbered(22)));
 
