@@ -117,8 +117,8 @@ struct rlog_disk *disk_rlog(struct disk *d);
  * vote. Pass the result in rlog_options.is_crashed. */
 bool disk_is_crashed(const struct disk *d);
 /* Returns true if the node started with an empty log and has not yet caught up with a
- * leader. That happens to a new node, and to a node whose corrupt log was quarantined
- * (see disk_quarantine()). */
+ * leader. That happens to a new node, to a blank node (raft/bootstrap.h), and to a node
+ * whose corrupt log was quarantined (see disk_quarantine()). */
 bool disk_is_rejoining(const struct disk *d);
 
 /* Returns true if disk_join() created the directory and the node has not caught up

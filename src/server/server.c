@@ -179,28 +179,6 @@ open_loop(struct node *n)
     return ST_OK;
 }
 
-/* Opens the data directory. With auto-init, an empty directory first becomes that of a
- * blank node (raft/bootstrap.h). */
-static enum status
-open_or_create(struct node *n, const struct disk_options *o, struct disk_error *error)
-{
-    const struct config *c = n->config;
-    struct rlog_members members = c->initial_cluster;
-    enum status st = disk_open(o, &n->disk, error);
-    if (st == ST_NOTFOUND && c->is_auto_init) {
-        st = disk_init_blank(c->data_dir, c->node_id, o->cluster_id, error);
-        if (st == ST_OK)
-            st = disk_open(o, &n->disk, error);
-    }
-    rlog_members_sort(&members);
-    if (st != ST_OK || disk_rlog(n->disk)->found.term != 0 ||
-        rlog_members_check(&members) == ST_OK)
-        return st;
-    (void)snprintf(error->text, sizeof error->text,
-                   "initial-cluster lists an address twice; give each node its own");
-    return ST_INVALID;
-}
-
 static enum status
 open_disk(struct node *n)
 {
@@ -223,7 +201,12 @@ open_disk(struct node *n)
         return ST_IO;
     }
     config_cluster_id(c, options.cluster_id);
-    enum status st = open_or_create(n, &options, &error);
+    enum status st = disk_open(&options, &n->disk, &error);
+    if (st == ST_NOTFOUND && c->is_auto_init) {
+        st = disk_init_blank(c->data_dir, c->node_id, options.cluster_id, &error);
+        if (st == ST_OK)
+            st = disk_open(&options, &n->disk, &error);
+    }
     if (st == ST_OK)
         node_read_backup_id(n);
     if (st == ST_CORRUPT)
