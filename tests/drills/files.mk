@@ -20,7 +20,8 @@ NEXT_EDITED = \
 NEXT_RAISED = \
 	tests/drills/next/broker/operate.c \
 	tests/drills/next/node/members.c \
-	tests/drills/next/queue/apply.c
+	tests/drills/next/queue/apply.c \
+	tests/drills/next/queue/import.c
 NEXT_RAISE = sed 's/FORMAT_VERSION_CURRENT/(& + 1)/g'
 
 EXTRA_PROGRAMS = tests/drills/next/holdfastd tests/drills/next/holdfastctl
