@@ -122,9 +122,13 @@ import_header_put(struct bytes *out, const struct import_header *header)
 static bool
 settings_are_valid(const uint64_t *settings)
 {
-    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
-        if (settings[id] < setting_info(id)->min || settings[id] > setting_hard_max(id))
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
+        const struct setting_info *info = setting_info(id);
+        /* The configuration file can lower a setting of the base protocol to 1. */
+        uint64_t min = id < SETTING_BASE_COUNT && info->min > 1 ? 1 : info->min;
+        if (settings[id] < min || settings[id] > setting_hard_max(id))
             return false;
+    }
     return true;
 }
 
