@@ -58,7 +58,7 @@ async function useRound(round, { logins, session, deduplicated, producerid, prod
     assert.equal((await client.message()).id, session.id);
     succeeds(await client.ask({ id: session.id, ack: 1 }));
   });
-  cluster.ctl(1, "subscription", "resume", `${round}-filtered`);
+  cluster.ctl(1, "subscription", "resume", `${round}-filtered`, "--topic", `${round}-topic`);
   await until(() => cluster.ctl(1, "msg", "search", "--queue", `${round}-filtered`, "--match", "only in the archive").messages.length === 1);
 }
 
@@ -91,5 +91,8 @@ for (const version of versions) {
     resetNode();
     printed("restore", file("backup"), "--config", config);
     await startAndCheck(expected);
+    // This queue has settings from the configuration file that are below the range for clients.
+    cluster.ctl(1, "queue", "restore", "log-states", file("backup"), "--as", "copy");
+    assert.equal(cluster.ctl(1, "queue", "show", "copy").messages, expected.contents.queues["log-states"].messages);
   });
 }
