@@ -1,0 +1,134 @@
+# The settings of the Holdfast chart. docs/operations/kubernetes.md is the guide to the chart.
+# NAME stands for the release name, followed by "-holdfast" unless the release name already contains "holdfast".
+
+image:
+  # No public image exists, so build deploy/container/Containerfile and push the image to your registry.
+  repository: holdfast
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The number of nodes, 3 or 5. It cannot be changed after the installation.
+replicas: 3
+# The pause between two pods in a rolling update. A restarted pod has a new address, so the pause should be at least as
+# long as the time for which the Kubernetes DNS caches addresses.
+minReadySeconds: 30
+# The DNS domain of the Kubernetes cluster.
+clusterDomain: cluster.local
+# The domain of queue host names, such as q.example.net. The server certificate covers all names directly below it.
+queueDomain: ""
+
+# Further keys of holdfast.conf(5), such as `resident-bytes: 268435456`. A change restarts the pods one at a time.
+config:
+  log-format: json
+  drain-secs: 15
+
+# The address on which the listeners accept clients. Use "[::]" if the pods have IPv6 addresses only.
+listenAddress: 0.0.0.0
+# The listeners for clients, and their ports on the Service NAME. The WebSocket listener is always open.
+listeners:
+  websocket: {port: 9443}
+  sqs-tls: {enabled: true, port: 9513}
+  amqp-tls: {enabled: true, port: 5671}
+  # These two listeners have no TLS. Enable them only if the network is trusted or encrypted.
+  sqs: {enabled: false, port: 9503}
+  amqp: {enabled: false, port: 5672}
+
+# The Service NAME for clients. A load balancer must pass TLS through.
+service:
+  type: ClusterIP
+  annotations: {}
+# The Service NAME-admin for the console and the admin API, on port 9523.
+adminService:
+  type: ClusterIP
+  annotations: {}
+
+auth:
+  # The name of your own Secret with the entries `cluster-token` and `admin.key` (ID:SECRET). If the name is empty, the
+  # chart generates the Secret NAME-auth.
+  existingSecret: ""
+
+# Each `source` is one of the following:
+#   generated      The chart creates a certificate authority (CA) and the certificates.
+#   cert-manager   The chart creates Certificate resources, and cert-manager issues and renews them.
+#   existing       You create the Secrets, each with the entries tls.crt, tls.key and ca.crt.
+tls:
+  # The validity of certificates in days. The CAs that the chart creates are valid for 20 years.
+  days: 825
+  # Change this number to replace the generated certificates at the next upgrade. The CAs do not change.
+  revision: 1
+  # The certificates for connections between nodes, in the Secrets NAME-node-1, NAME-node-2 and so on.
+  nodes:
+    source: generated
+  # The certificate that clients see, in the Secret NAME-server.
+  server:
+    source: generated
+    # Further host names and IP addresses, such as those of a load balancer.
+    dnsNames: []
+    ipAddresses: []
+    # The cert-manager issuer, such as {kind: ClusterIssuer, name: company}. By default, the chart creates a CA issuer.
+    issuerRef: {}
+    # Set this if a public CA issues the certificate. The certificate then omits the names that are internal to
+    # Kubernetes, and the backup job verifies it with the system's trust store.
+    public: false
+
+# `helm template` and Argo CD cannot read the existing Secrets, so every rendering would generate different ones. The
+# chart refuses that unless this value is true. Set it only for output that you inspect, or that you apply exactly once.
+allowOfflineSecrets: false
+
+# The memory request and limit of each node. A node derives its memory budgets from the limit.
+memory: 2Gi
+# The CPU request of each node. The pods have no CPU limit, because throttling delays heartbeats.
+cpu: 500m
+
+# The volume of each node. Its storage must honour fsync. Kubernetes does not allow changes to these values later.
+persistence:
+  size: 20Gi
+  # An empty name selects the default storage class.
+  storageClass: ""
+  # Prefer ReadWriteOncePod if the storage class has a CSI driver.
+  accessMode: ReadWriteOnce
+
+# `required` places each pod on its own machine. `preferred` lets pods share a machine, whose failure can then remove
+# the quorum. Both prefer separate zones.
+antiAffinity: required
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+
+networkPolicy:
+  # Restricts the cluster port to the nodes, and the metrics port to `metricsFrom`.
+  enabled: true
+  # The peers that may read the metrics, which reveal queue names.
+  metricsFrom:
+    - namespaceSelector: {}
+      podSelector:
+        matchLabels: {app.kubernetes.io/name: prometheus}
+
+serviceMonitor:
+  # Requires the Prometheus Operator.
+  enabled: false
+  interval: 15s
+  # The labels by which your Prometheus selects ServiceMonitors.
+  labels: {}
+
+backup:
+  # Creates a CronJob that writes verified backups to a volume.
+  enabled: false
+  schedule: "17 3 * * *"
+  # The number of backups to retain.
+  keep: 7
+  # Includes the topic archives.
+  withArchive: false
+  # The time after which a backup is aborted.
+  timeoutSeconds: 21600
+  # The name of a Secret whose entry `admin.key` is an access key with `admin` on `*`. The default is the first admin key.
+  existingSecret: ""
+  # The URL of the admin port. The default is the Service NAME-admin. Required with tls.server.public.
+  url: ""
+  # The name of your own PersistentVolumeClaim. If the name is empty, the chart creates the claim NAME-backups.
+  existingClaim: ""
+  size: 100Gi
+  storageClass: ""
