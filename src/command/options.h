@@ -21,8 +21,9 @@ enum option_id {
 enum parameter_kind {
     PARAMETER_END, /* Ends a list of parameters. */
     PARAMETER_OPTION,
-    PARAMETER_ARGUMENT, /* A positional argument. */
-    PARAMETER_SETTINGS, /* Any number of NAME=VALUE arguments. */
+    PARAMETER_ARGUMENT,  /* A positional argument. */
+    PARAMETER_ARGUMENTS, /* Any number of positional arguments. */
+    PARAMETER_SETTINGS,  /* Any number of NAME=VALUE arguments. */
 };
 
 enum parameter_type {

@@ -14,6 +14,7 @@
 #define OPT(...)                  {.kind = PARAMETER_OPTION, .id = OPTION_##__VA_ARGS__}
 #define ARG(field, ...)           {.kind = PARAMETER_ARGUMENT, .is_required = true, .name = field, .value = __VA_ARGS__}
 #define OPTIONAL_ARG(field, ...)  {.kind = PARAMETER_ARGUMENT, .name = field, .value = __VA_ARGS__}
+#define ARGS(field, ...)          {.kind = PARAMETER_ARGUMENTS, .name = field, .value = __VA_ARGS__}
 #define SETTINGS(...)             {.kind = PARAMETER_SETTINGS, .name = "settings", .schema = "Settings", .value = __VA_ARGS__}
 #define TAGS(...)                 {.kind = PARAMETER_SETTINGS, .name = "tags", .schema = "Tags", .value = __VA_ARGS__}
 #define INTEGER(low, high)        .type = TYPE_NUMBER, .min = low, .max = high
@@ -161,7 +162,7 @@ is_count_valid(const struct command_def *c, size_t count)
         return !p->is_required;
     for (size_t i = 0; i < count; i++) {
         p = command_argument(c, i);
-        if (p == NULL || p->kind == PARAMETER_SETTINGS)
+        if (p == NULL || p->kind != PARAMETER_ARGUMENT)
             return p != NULL;
     }
     return true;

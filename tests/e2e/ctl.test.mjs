@@ -210,6 +210,7 @@ function calls() {
     ["key list"], ["key self", [], EXIT.usage], ["problems"], ["key rotate", ["json", "--yes"]], ["key delete", ["json", "--yes"]],
     ["backup", [join(home, "backup"), "--yes"]], ["backup verify", [join(home, "backup")]], ["restore", [join(home, "backup"), "--config", join(home, "none")], EXIT.notFound],
     ["cert ca", [join(home, "ca")]], ["cert show", [cluster.info.ca]],
+    ["setup create", ["a", "b"], EXIT.usage], ["setup install", [join(home, "none")], EXIT.notFound], ["setup invite", ["a"], EXIT.notFound], ["setup renew", [], EXIT.notFound],
     ["cluster step-down", [], EXIT.refused], ["cluster remove", ["9", "--yes"], undefined], ["cluster add", ["1"], undefined],
     ["cluster recover", ["--config", join(home, "none"), "--yes"], EXIT.notFound], ["cluster join", ["--config", join(home, "none")], EXIT.notFound],
     ["top", ["--count", "1"]], ["pub", ["four"]], ["sub", ["--count", "1"]],

@@ -18,6 +18,11 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/import.c src/ctl/commands/import.h \
 	src/ctl/commands/lists.c \
 	src/ctl/commands/pub.c \
+	src/ctl/commands/setup.c \
+	src/ctl/commands/setup_bundle.c src/ctl/commands/setup_bundle.h \
+	src/ctl/commands/setup_dir.c src/ctl/commands/setup_dir.h \
+	src/ctl/commands/setup_install.c \
+	src/ctl/commands/setup_system.c src/ctl/commands/setup_system.h \
 	src/ctl/commands/sub.c \
 	src/ctl/commands/task.c \
 	src/ctl/commands/top.c

@@ -56,14 +56,20 @@ context_check_secret(const struct options *o, const char *urls)
     return CTL_DONE;
 }
 
-static enum ctl_exit
-check_name(const struct options *o, const char *name)
+bool
+context_is_name(const char *name)
 {
     static const char letters[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
     size_t size = strlen(name);
-    if (size > 0 && size <= NAME_MAX_BYTES && name[0] != '.' &&
-        strspn(name, letters) == size)
+    return size > 0 && size <= NAME_MAX_BYTES && name[0] != '.' &&
+           strspn(name, letters) == size;
+}
+
+static enum ctl_exit
+check_name(const struct options *o, const char *name)
+{
+    if (context_is_name(name))
         return CTL_DONE;
     return ctl_fail(o, CTL_USAGE,
                     "a context name must have 1 to 64 letters, digits, dots, dashes or "
@@ -93,6 +99,14 @@ context_path(const char *name, char *out, size_t size)
     char under[96];
     (void)snprintf(under, sizeof under, "/contexts/%s.json", name);
     dir_path(under, out, size);
+}
+
+bool
+context_exists(const char *name)
+{
+    char path[PATH_MAX];
+    context_path(name, path, sizeof path);
+    return access(path, F_OK) == 0;
 }
 
 /* Reads a file, provided that this user owns it and no other user has access. */
@@ -262,6 +276,40 @@ put_context(struct json_writer *w, const struct context *c, bool with_secrets)
     explicit_bzero(&login, sizeof login);
 }
 
+enum ctl_exit
+context_save(const struct options *o, const struct context *c)
+{
+    char path[PATH_MAX];
+    struct bytes json = {.is_secret = true};
+    struct json_writer w;
+    enum ctl_exit code = check_name(o, c->name);
+    if (code == CTL_DONE)
+        code = make_dirs(o);
+    if (code != CTL_DONE)
+        return code;
+    context_path(c->name, path, sizeof path);
+    json_write_begin(&w, &json);
+    json_object_begin(&w, NULL);
+    put_context(&w, c, true);
+    json_object_end(&w);
+    bytes_put_u8(&json, '\n');
+    code = write_private(o, path, slice_of(json.data, json.size));
+    bytes_fini(&json);
+    return code;
+}
+
+enum ctl_exit
+context_select(const struct options *o, const char *name)
+{
+    char path[PATH_MAX];
+    struct bytes line = {0};
+    dir_path("/current", path, sizeof path);
+    bytes_printf(&line, "%s\n", name);
+    enum ctl_exit code = write_private(o, path, slice_of(line.data, line.size));
+    bytes_fini(&line);
+    return code;
+}
+
 static int
 compare_names(const void *a, const void *b)
 {
@@ -404,20 +452,15 @@ ctl_context_show(const struct options *o, int argc, char **argv)
 enum ctl_exit
 ctl_context_use(const struct options *o, int argc, char **argv)
 {
-    char path[PATH_MAX];
-    struct bytes line = {0};
     struct context c;
     (void)argc;
     enum ctl_exit code = context_load(o, argv[0], &c);
     if (code != CTL_DONE)
         return code;
-    dir_path("/current", path, sizeof path);
-    bytes_printf(&line, "%s\n", argv[0]);
-    code = write_private(o, path, slice_of(line.data, line.size));
+    code = context_select(o, argv[0]);
     if (code == CTL_DONE)
         print_context(o, &c);
     context_fini(&c);
-    bytes_fini(&line);
     return code;
 }
 
@@ -459,18 +502,10 @@ change_context(const struct options *o, struct context *c)
 enum ctl_exit
 ctl_context_set(const struct options *o, int argc, char **argv)
 {
-    char path[PATH_MAX];
     struct context c = {.url = ""};
-    struct bytes json = {.is_secret = true};
-    struct json_writer w;
     (void)argc;
     enum ctl_exit code = check_name(o, argv[0]);
-    if (code == CTL_DONE)
-        code = make_dirs(o);
-    if (code != CTL_DONE)
-        return code;
-    context_path(argv[0], path, sizeof path);
-    if (access(path, F_OK) == 0)
+    if (code == CTL_DONE && context_exists(argv[0]))
         code = context_load(o, argv[0], &c);
     if (code == CTL_DONE)
         (void)snprintf(c.name, sizeof c.name, "%s", argv[0]);
@@ -478,15 +513,8 @@ ctl_context_set(const struct options *o, int argc, char **argv)
         code = ctl_fail(o, CTL_USAGE, "a new context needs --url");
     if (code == CTL_DONE)
         code = change_context(o, &c);
-    if (code == CTL_DONE) {
-        json_write_begin(&w, &json);
-        json_object_begin(&w, NULL);
-        put_context(&w, &c, true);
-        json_object_end(&w);
-        bytes_put_u8(&json, '\n');
-        code = write_private(o, path, slice_of(json.data, json.size));
-        bytes_fini(&json);
-    }
+    if (code == CTL_DONE)
+        code = context_save(o, &c);
     if (code == CTL_DONE)
         print_context(o, &c);
     context_fini(&c);

@@ -26,6 +26,17 @@ enum ctl_exit context_load(const struct options *o,
                            const char *name,
                            struct context *ret_context) MUST_USE;
 
+/* Creates or replaces the context c->name. On failure, prints an error and returns the
+ * exit code. */
+enum ctl_exit context_save(const struct options *o, const struct context *c) MUST_USE;
+/* Makes the saved context with this name the current one. On failure, prints an error and
+ * returns the exit code. */
+enum ctl_exit context_select(const struct options *o, const char *name) MUST_USE;
+
+/* Returns true if name is a valid name for a context. */
+bool context_is_name(const char *name);
+/* Returns true if a context with this name is saved. */
+bool context_exists(const char *name);
 /* Returns true if a current context is selected. */
 bool context_is_in_use(void);
 /* Validates comma-separated URLs of queues or admin ports. Prints an error and returns

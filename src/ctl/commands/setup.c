@@ -1,0 +1,539 @@
+/* Implements the setup commands that run on the operator's machine: create, invite and
+ * renew. setup_install.c implements the command that runs on a node.
+ *
+ * Renewal reaches the nodes through SSH instead of the admin API. A node with an expired
+ * certificate may not be running, and an access key must not be able to replace a node's
+ * TLS keys. */
+#include "base/json.h"
+#include "ctl/cli/answer.h"
+#include "ctl/cli/exit.h"
+#include "ctl/commands/commands.h"
+#include "ctl/commands/setup_dir.h"
+#include "ctl/transport/https.h"
+#include "ctl/transport/socket.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#define MEMBERS_MAX 9
+#define DEFAULT_VIA "ssh -o ConnectTimeout=10 root@{}"
+
+/* --- Hosts --- */
+
+/* Returns the index of the node with this host name, or nodes->count if there is none. */
+static size_t
+find_host(const struct setup_nodes *nodes, const char *host)
+{
+    size_t i = 0;
+    while (i < nodes->count && strcasecmp(nodes->nodes[i].host, host) != 0)
+        i++;
+    return i;
+}
+
+static enum ctl_exit
+add_host(const struct options *o,
+         struct setup_nodes *nodes,
+         uint64_t id,
+         const char *host)
+{
+    if (!setup_is_host(host))
+        return ctl_fail(
+            o, CTL_USAGE,
+            "'%.200s' is not a valid host: use a host name or an IP address "
+            "of at most %d bytes, without a port",
+            host, SETUP_HOST_BYTES);
+    if (find_host(nodes, host) < nodes->count)
+        return ctl_fail(o, CTL_USAGE, "%s is listed twice: give each node its own host",
+                        host);
+    if (nodes->count == SETUP_NODES_MAX)
+        return ctl_fail(
+            o, CTL_REFUSED,
+            "%d nodes are members or invited: delete unused invitations from "
+            "\"nodes\" in %s",
+            SETUP_NODES_MAX, SETUP_STATE_FILE);
+    struct setup_node *node = &nodes->nodes[nodes->count++];
+    *node = (struct setup_node){.id = id, .port = SETUP_CLUSTER_PORT};
+    memcpy(node->host, host, strlen(host) + 1);
+    return CTL_DONE;
+}
+
+/* Checks that the hosts of the nodes resolve to different addresses. */
+static enum ctl_exit
+check_hosts(const struct options *o, const struct setup_node *nodes, size_t count)
+{
+    char addresses[SETUP_NODES_MAX][SETUP_NAME_BYTES];
+    bool is_local;
+    for (size_t i = 0; i < count && !o->has_no_host_check; i++) {
+        const char *error = setup_resolve(nodes[i].host, addresses[i], &is_local);
+        if (error != NULL)
+            return ctl_fail(
+                o, CTL_NOT_FOUND,
+                "cannot resolve the host name %s (%s): correct the name, or "
+                "use --no-host-check if only the nodes can resolve it",
+                nodes[i].host, error);
+        for (size_t k = 0; k < i; k++)
+            if (strcmp(addresses[k], addresses[i]) == 0)
+                return ctl_fail(
+                    o, CTL_USAGE,
+                    "%s and %s have the same address, %s: give each node its "
+                    "own machine",
+                    nodes[k].host, nodes[i].host, addresses[i]);
+    }
+    return CTL_DONE;
+}
+
+/* --- Output --- */
+
+/* Appends the shell command that installs a node's bundle through SSH. */
+static void
+put_install(const struct setup_dir *d,
+            const struct setup_node *node,
+            const char *option,
+            struct bytes *text)
+{
+    bytes_printf(text, "\n  ssh root@%s holdfastctl setup install -%s <%s/%s.bundle",
+                 node->host, option, d->path, node->host);
+}
+
+/* Prints text, or with --json a document that lists the given nodes. Frees text. */
+static void
+reply(const struct options *o,
+      const struct setup_dir *d,
+      const struct setup_nodes *nodes,
+      struct bytes *text)
+{
+    char file[SETUP_HOST_BYTES + 8];
+    struct bytes json = {0};
+    struct json_writer w;
+    json_write_begin(&w, &json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "context", d->context);
+    json_array_begin(&w, "nodes");
+    for (size_t i = 0; i < nodes->count; i++) {
+        (void)snprintf(file, sizeof file, "%s.bundle", nodes->nodes[i].host);
+        json_object_begin(&w, NULL);
+        json_put_u64(&w, "id", nodes->nodes[i].id);
+        json_put_string(&w, "host", nodes->nodes[i].host);
+        json_put_string(&w, "bundle", file);
+        json_object_end(&w);
+    }
+    json_array_end(&w);
+    json_object_end(&w);
+    ctl_reply(o, slice_of(json.data, json.size), slice_of(text->data, text->size));
+    bytes_fini(&json);
+    bytes_fini(text);
+}
+
+/* --- create --- */
+
+static enum ctl_exit
+create_new(const struct options *o,
+           struct setup_dir *d,
+           const struct setup_nodes *hosts)
+{
+    struct context context = {0};
+    if (!setup_is_empty(d->path) && !setup_exists(d->path, SETUP_MARKER_FILE))
+        return ctl_fail(o, CTL_EXISTS,
+                        "%s is not an empty directory: choose another one with --dir",
+                        d->path);
+    enum ctl_exit code = check_hosts(o, hosts->nodes, hosts->count);
+    if (code == CTL_DONE)
+        code = setup_dir_begin(o, d, hosts);
+    if (code == CTL_DONE)
+        code = setup_dir_context(o, d, &context);
+    context_fini(&context);
+    if (code == CTL_DONE)
+        code = setup_dir_configure(o, d);
+    for (size_t i = 0; i < hosts->count && code == CTL_DONE; i++)
+        code = setup_dir_issue(o, d, i, hosts);
+    return code == CTL_DONE ? setup_dir_save(o, d) : code;
+}
+
+/* Returns the name of a given option that differs from the state in d, or NULL. */
+static const char *
+find_changed_option(const struct options *o, const struct setup_dir *d)
+{
+    char path[PATH_MAX];
+    if (o->dns != NULL && strcmp(o->dns, d->dns) != 0)
+        return "dns";
+    if (o->days != 0 && o->days != d->days)
+        return "days";
+    if (o->certs != NULL &&
+        (realpath(o->certs, path) == NULL || strcmp(path, d->certs) != 0))
+        return "certs";
+    return NULL;
+}
+
+/* Handles a repeated `setup create`. It only writes the context, which is the one step
+ * that an interrupted command can have left out. */
+static enum ctl_exit
+create_again(const struct options *o,
+             struct setup_dir *d,
+             const struct setup_nodes *hosts)
+{
+    enum ctl_exit code = setup_dir_load(o, d);
+    if (code != CTL_DONE)
+        return code;
+    bool is_same =
+        hosts->count == d->founders.count &&
+        (o->queue_domain == NULL || strcmp(o->queue_domain, d->queue_domain) == 0);
+    for (size_t i = 0; i < hosts->count && is_same; i++)
+        is_same = find_host(&d->founders, hosts->nodes[i].host) < hosts->count;
+    if (!is_same)
+        return ctl_fail(
+            o, CTL_EXISTS,
+            "%s belongs to a cluster with other hosts or another queue "
+            "domain: use --dir for a new cluster, or 'setup invite' to add a "
+            "node",
+            d->path);
+    const char *option = find_changed_option(o, d);
+    if (option != NULL)
+        return ctl_fail(o, CTL_EXISTS,
+                        "%s was created with another value of --%s: use 'setup renew "
+                        "--%s' to change it",
+                        d->path, option, option);
+    return setup_dir_save_context(o, d);
+}
+
+enum ctl_exit
+ctl_setup_create(const struct options *o, int argc, char **argv)
+{
+    struct setup_nodes hosts = {.count = 0};
+    struct bytes text = {0};
+    enum ctl_exit code = CTL_DONE;
+    if (argc % 2 == 0 || argc > MEMBERS_MAX)
+        return ctl_fail(
+            o, CTL_USAGE,
+            "%d hosts were given: use an odd number of at most %d, normally "
+            "three",
+            argc, MEMBERS_MAX);
+    for (int i = 0; i < argc && code == CTL_DONE; i++)
+        code = add_host(o, &hosts, (uint64_t)i + 1, argv[i]);
+    struct setup_dir *d = setup_dir_new(o);
+    if (code == CTL_DONE)
+        code = setup_exists(d->path, SETUP_STATE_FILE) ? create_again(o, d, &hosts)
+                                                       : create_new(o, d, &hosts);
+    if (code == CTL_DONE) {
+        bytes_printf(
+            &text,
+            "%s %s %s. It contains the cluster's secrets, so keep it private and "
+            "back it up.\n\nInstall one bundle on each node:",
+            d->is_new ? "Created" : "Kept",
+            d->is_new ? "the directory" : "the existing directory", d->path);
+        for (size_t i = 0; i < d->founders.count; i++)
+            put_install(d, &d->founders.nodes[i], "", &text);
+        bytes_printf(&text,
+                     "\n\nThen check the cluster:\n  holdfastctl --context %s cluster "
+                     "members\n\nConsole:     https://",
+                     d->context);
+        setup_put_address(d->founders.nodes[0].host, SETUP_ADMIN_PORT, &text);
+        bytes_printf(&text, "/\nAccess key:  %s/admin.key (ID:SECRET)", d->path);
+        if (setup_exists(d->path, "ca.pem"))
+            bytes_printf(&text, "\nClients' CA: %s/ca.pem", d->path);
+        reply(o, d, &d->founders, &text);
+    }
+    setup_dir_free(d);
+    return code;
+}
+
+/* --- Requests to the cluster --- */
+
+/* Sends a command to the cluster's admin ports. Prints an error unless the command
+ * succeeds. The caller releases `answer` with control_reply_fini() in every case. */
+static enum ctl_exit
+request(const struct options *o,
+        const struct setup_dir *d,
+        int argc,
+        const char *const *argv,
+        struct control_reply *answer)
+{
+    struct context c;
+    enum ctl_exit code = setup_dir_context(o, d, &c);
+    struct https_target target = {
+        .urls = c.url, .ca = c.ca[0] != '\0' ? c.ca : NULL, .key = c.key};
+    o->state->https = &target;
+    if (code == CTL_DONE)
+        code = control_request(o, argc, argv, answer);
+    if (code == CTL_DONE && answer->exit != CTL_DONE)
+        code = ctl_fail(o, answer->exit, "%.*s", (int)answer->text.size,
+                        answer->text.size > 0 ? (const char *)answer->text.data : "");
+    o->state->https = NULL;
+    explicit_bzero(&target, sizeof target);
+    context_fini(&c);
+    return code;
+}
+
+/* Parses the reply of `cluster members`. Returns false if it is malformed or does not
+ * come from a cluster with a leader. */
+static bool
+parse_members(const struct bytes *json, struct setup_nodes *ret_members)
+{
+    struct bytes list = {0};
+    struct json_object all;
+    struct json_object one;
+    struct slice element;
+    json_object_init(&all);
+    json_object_init(&one);
+    bool is_valid = reply_parse(slice_of(json->data, json->size), &all) &&
+                    reply_u64(&all, "leader") != 0;
+    struct slice rest = reply_array(&all, "members");
+    while (is_valid && rest.size > 0 && reply_next(&rest, &element)) {
+        is_valid = reply_parse(element, &one);
+        bytes_printf(&list, "%s%" PRIu64 "=", list.size > 0 ? "," : "",
+                     reply_u64(&one, "id"));
+        bytes_put_slice(&list, reply_text(&one, "address"));
+    }
+    bytes_put_u8(&list, 0);
+    is_valid = is_valid && setup_nodes_parse((const char *)list.data, ret_members);
+    json_object_fini(&all);
+    json_object_fini(&one);
+    bytes_fini(&list);
+    return is_valid;
+}
+
+/* Queries the cluster's members, and updates d->nodes to those members followed by the
+ * invited nodes. A recorded node counts as invited if its id is above all members' ids. */
+static enum ctl_exit
+refresh_members(const struct options *o,
+                struct setup_dir *d,
+                struct setup_nodes *ret_members)
+{
+    struct control_reply answer = {0};
+    enum ctl_exit code =
+        request(o, d, 2, (const char *[]){"cluster", "members"}, &answer);
+    if (code == CTL_DONE && !parse_members(&answer.json, ret_members))
+        code = ctl_fail(o, CTL_NO_LEADER,
+                        "the cluster has no leader: start its nodes, and check "
+                        "'holdfastctl cluster members'");
+    control_reply_fini(&answer);
+    if (code != CTL_DONE)
+        return code;
+    struct setup_nodes all = *ret_members;
+    uint64_t max_id = 0;
+    for (size_t i = 0; i < all.count; i++)
+        max_id = all.nodes[i].id > max_id ? all.nodes[i].id : max_id;
+    for (size_t i = 0; i < d->nodes.count && all.count < SETUP_NODES_MAX; i++)
+        if (d->nodes.nodes[i].id > max_id &&
+            find_host(&all, d->nodes.nodes[i].host) == all.count)
+            all.nodes[all.count++] = d->nodes.nodes[i];
+    d->nodes = all;
+    d->member_count = ret_members->count;
+    if (d->next_id <= max_id)
+        d->next_id = max_id + 1;
+    return CTL_DONE;
+}
+
+/* --- invite --- */
+
+/* Sends `cluster invite`, which records the invitation in the audit log. Returns the
+ * members that the new node must dial, including the new node itself. */
+static enum ctl_exit
+request_invitation(const struct options *o,
+                   const struct setup_dir *d,
+                   const struct setup_node *node,
+                   const char *address,
+                   struct setup_nodes *ret_members)
+{
+    char id[24];
+    char members[SETUP_NODES_MAX * (SETUP_HOST_BYTES + 32)] = "";
+    struct control_reply answer = {0};
+    struct json_object invite;
+    (void)snprintf(id, sizeof id, "%" PRIu64, node->id);
+    json_object_init(&invite);
+    enum ctl_exit code =
+        request(o, d, 4, (const char *[]){"cluster", "invite", id, address}, &answer);
+    if (code == CTL_DONE &&
+        (!reply_parse(slice_of(answer.json.data, answer.json.size), &invite) ||
+         !slice_equal(reply_text(&invite, "cluster_token"),
+                      slice_from_text(d->token)) ||
+         !reply_copy_text(&invite, "initial_cluster", members, sizeof members) ||
+         !setup_nodes_parse(members, ret_members)))
+        code =
+            ctl_fail(o, CTL_FAILED,
+                     "%s belongs to another cluster than the one that answers at its "
+                     "hosts: use --dir with that cluster's directory",
+                     d->path);
+    json_object_fini(&invite);
+    control_reply_fini(&answer);
+    return code;
+}
+
+static enum ctl_exit
+invite(const struct options *o, struct setup_dir *d, size_t index)
+{
+    const struct setup_node *node = &d->nodes.nodes[index];
+    struct setup_nodes members;
+    struct bytes buffer = {0};
+    struct bytes text = {0};
+    setup_put_address(node->host, node->port, &buffer);
+    bytes_put_u8(&buffer, 0);
+    const char *address = (const char *)buffer.data;
+    enum ctl_exit code = check_hosts(o, node, 1);
+    if (code == CTL_DONE)
+        code = setup_dir_configure(o, d);
+    if (code == CTL_DONE)
+        code = request_invitation(o, d, node, address, &members);
+    if (code == CTL_DONE)
+        code = setup_dir_issue(o, d, index, &members);
+    if (code == CTL_DONE)
+        code = setup_dir_save(o, d);
+    if (code == CTL_DONE && index < d->member_count) {
+        bytes_printf(&text,
+                     "%s is already node %" PRIu64
+                     ". If it has lost its disk, install this bundle:",
+                     node->host, node->id);
+        put_install(d, node, "", &text);
+    } else if (code == CTL_DONE) {
+        bytes_printf(&text,
+                     "%s will be node %" PRIu64 ". Install its bundle:", node->host,
+                     node->id);
+        put_install(d, node, "", &text);
+        bytes_printf(&text,
+                     "\n\nThen add the node, or let it replace a member:\n"
+                     "  holdfastctl --context %s cluster add %" PRIu64 " %s\n"
+                     "  holdfastctl --context %s cluster replace OLD-ID %" PRIu64 " %s",
+                     d->context, node->id, address, d->context, node->id, address);
+    }
+    if (code == CTL_DONE)
+        reply(o, d, &(struct setup_nodes){.nodes = {*node}, .count = 1}, &text);
+    bytes_fini(&buffer);
+    return code;
+}
+
+enum ctl_exit
+ctl_setup_invite(const struct options *o, int argc, char **argv)
+{
+    struct setup_nodes members = {.count = 0};
+    struct setup_dir *d = setup_dir_new(o);
+    (void)argc;
+    enum ctl_exit code = setup_dir_load(o, d);
+    if (code == CTL_DONE)
+        code = refresh_members(o, d, &members);
+    size_t index = find_host(&d->nodes, argv[0]);
+    if (code == CTL_DONE && index == d->nodes.count)
+        code = add_host(o, &d->nodes, d->next_id++, argv[0]);
+    if (code == CTL_DONE)
+        code = invite(o, d, index);
+    setup_dir_free(d);
+    return code;
+}
+
+/* --- renew --- */
+
+/* Selects the nodes to renew: the given hosts, or else the cluster's members. If the
+ * cluster does not answer, as after an expiry, the recorded nodes stand in for them. */
+static enum ctl_exit
+choose_nodes(const struct options *o,
+             struct setup_dir *d,
+             int argc,
+             char **argv,
+             struct setup_nodes *ret_chosen)
+{
+    ctl_silence(o, true);
+    if (o->has_no_install || refresh_members(o, d, ret_chosen) != CTL_DONE)
+        *ret_chosen = d->nodes;
+    ctl_silence(o, false);
+    if (argc > 0)
+        ret_chosen->count = 0;
+    for (int i = 0; i < argc; i++) {
+        size_t index = find_host(&d->nodes, argv[i]);
+        if (index == d->nodes.count)
+            return ctl_fail(
+                o, CTL_NOT_FOUND,
+                "%.200s is not a node of this cluster: use the host names in "
+                "%s/%s, or none to renew all nodes",
+                argv[i], d->path, SETUP_STATE_FILE);
+        if (find_host(ret_chosen, argv[i]) == ret_chosen->count)
+            ret_chosen->nodes[ret_chosen->count++] = d->nodes.nodes[index];
+    }
+    return CTL_DONE;
+}
+
+/* Runs `setup install --renew` on a node through --via, with its new bundle as input. */
+static enum ctl_exit
+push_bundle(const struct options *o,
+            const struct setup_dir *d,
+            const char *host,
+            bool is_trial)
+{
+    const struct bytes *bundle = &d->issues[find_host(&d->nodes, host)].bundle;
+    char line[OPTIONS_ERROR_BYTES];
+    struct bytes command = {0};
+    for (const char *p = o->via != NULL ? o->via : DEFAULT_VIA; *p != '\0'; p++) {
+        if (p[0] == '{' && p[1] == '}') {
+            bytes_put_text(&command, host);
+            p++;
+        } else {
+            bytes_put_u8(&command, (uint8_t)*p);
+        }
+    }
+    bytes_printf(&command, " 'holdfastctl setup install - --renew%s'",
+                 is_trial ? " --dry-run" : "");
+    bytes_put_u8(&command, 0);
+    bool is_done =
+        setup_run((const char *)command.data, (const char *)bundle->data, line);
+    bytes_fini(&command);
+    if (is_done && !is_trial)
+        ctl_note(o, "%s: %s", host, line);
+    if (is_done)
+        return CTL_DONE;
+    return ctl_fail(o, CTL_UNREACHABLE, "cannot renew %s (%s). %s", host, line,
+                    is_trial ? "Nothing was changed. Fix the cause or change --via, or "
+                               "name the other hosts to renew only those"
+                             : "Fix the cause, and run this command again");
+}
+
+/* Tries the bundles on all nodes before it saves or installs any of them. */
+static enum ctl_exit
+renew(const struct options *o, struct setup_dir *d, const struct setup_nodes *chosen)
+{
+    struct context context;
+    size_t push_count = o->has_no_install ? 0 : chosen->count;
+    enum ctl_exit code = setup_dir_context(o, d, &context);
+    context_fini(&context);
+    if (code == CTL_DONE)
+        code = setup_dir_configure(o, d);
+    for (size_t i = 0; i < chosen->count && code == CTL_DONE; i++)
+        code = setup_dir_issue(o, d, find_host(&d->nodes, chosen->nodes[i].host),
+                               &d->nodes);
+    for (size_t i = 0; i < push_count && code == CTL_DONE; i++)
+        code = push_bundle(o, d, chosen->nodes[i].host, true);
+    if (code == CTL_DONE)
+        code = setup_dir_save(o, d);
+    for (size_t i = 0; i < push_count && code == CTL_DONE; i++)
+        code = push_bundle(o, d, chosen->nodes[i].host, false);
+    return code;
+}
+
+enum ctl_exit
+ctl_setup_renew(const struct options *o, int argc, char **argv)
+{
+    struct setup_nodes chosen;
+    struct bytes text = {0};
+    if (o->via != NULL && strstr(o->via, "{}") == NULL)
+        return ctl_fail(
+            o, CTL_USAGE,
+            "--via must contain {} for the host, as in 'ssh admin@{} sudo'");
+    struct setup_dir *d = setup_dir_new(o);
+    enum ctl_exit code = setup_dir_load(o, d);
+    if (code == CTL_DONE)
+        code = choose_nodes(o, d, argc, argv, &chosen);
+    if (code == CTL_DONE)
+        code = renew(o, d, &chosen);
+    if (code == CTL_DONE) {
+        if (o->has_no_install)
+            bytes_put_text(&text, "Wrote new bundles. Install them on the nodes:");
+        else
+            bytes_printf(&text, "Renewed the certificates of %zu node%s.", chosen.count,
+                         chosen.count == 1 ? "" : "s");
+        for (size_t i = 0; i < chosen.count && o->has_no_install; i++)
+            put_install(d, &chosen.nodes[i], " --renew", &text);
+        reply(o, d, &chosen, &text);
+    }
+    setup_dir_free(d);
+    return code;
+}

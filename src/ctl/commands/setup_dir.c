@@ -1,0 +1,699 @@
+/* Reads and writes the setup directory, and issues the bundles.
+ *
+ * Each file is replaced atomically, and cluster.json is written last. A new directory
+ * becomes valid only with that file, so an interrupted `setup create` starts again. In an
+ * existing directory, the CA keys and the secrets are never written. */
+#include "ctl/commands/setup_dir.h"
+
+#include "base/file.h"
+#include "base/json.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "ctl/cli/answer.h"
+#include "ctl/cli/exit.h"
+
+#include <openssl/rand.h>
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define RANDOM_BYTES    20
+#define FILE_NAME_BYTES (SETUP_HOST_BYTES + 16)
+#define CA_WARN_DAYS    30
+#define DAY_SECS        86400
+
+static const char *
+text_of(const struct bytes *b)
+{
+    return b->size > 0 ? (const char *)b->data : "";
+}
+
+static void
+pair_fini(struct setup_pair *pair)
+{
+    bytes_fini(&pair->cert);
+    bytes_fini(&pair->key);
+}
+
+struct setup_dir *
+setup_dir_new(const struct options *o)
+{
+    struct setup_dir *d = mem_calloc(1, sizeof *d);
+    d->path = o->dir != NULL ? o->dir : SETUP_DEFAULT_DIR;
+    d->lock_fd = -1;
+    return d;
+}
+
+void
+setup_dir_free(struct setup_dir *d)
+{
+    for (size_t i = 0; i < SETUP_NODES_MAX; i++) {
+        pair_fini(&d->issues[i].node);
+        bytes_fini(&d->issues[i].bundle);
+    }
+    pair_fini(&d->cluster_ca);
+    pair_fini(&d->ca);
+    pair_fini(&d->server);
+    if (d->lock_fd >= 0)
+        (void)close(d->lock_fd);
+    explicit_bzero(d, sizeof *d);
+    mem_free(d);
+}
+
+/* --- State and secrets --- */
+
+static bool
+parse_nodes(const struct json_object *state, const char *key, struct setup_nodes *out)
+{
+    char text[SETUP_NODES_MAX * (SETUP_HOST_BYTES + 32)] = "";
+    return reply_copy_text(state, key, text, sizeof text) &&
+           setup_nodes_parse(text, out);
+}
+
+static bool
+parse_state(struct setup_dir *d, const struct bytes *text)
+{
+    struct json_object s;
+    json_object_init(&s);
+    bool is_valid =
+        reply_parse(slice_of(text->data, text->size), &s) &&
+        reply_u64(&s, "setup") == 1 &&
+        reply_copy_text(&s, "context", d->context, sizeof d->context) &&
+        parse_nodes(&s, "founders", &d->founders) &&
+        parse_nodes(&s, "nodes", &d->nodes) &&
+        reply_copy_text(&s, "dns", d->dns, sizeof d->dns) &&
+        reply_copy_text(&s, "queue_domain", d->queue_domain, sizeof d->queue_domain) &&
+        reply_copy_text(&s, "certs", d->certs, sizeof d->certs);
+    d->next_id = reply_u64(&s, "next_id");
+    d->days = reply_u64(&s, "days");
+    json_object_fini(&s);
+    return is_valid;
+}
+
+static void
+put_nodes(struct json_writer *w, const char *key, const struct setup_nodes *nodes)
+{
+    struct bytes text = {0};
+    setup_nodes_write(nodes, &text);
+    json_put_string(w, key, text_of(&text));
+    bytes_fini(&text);
+}
+
+static enum ctl_exit
+write_state(const struct options *o, const struct setup_dir *d)
+{
+    struct bytes text = {0};
+    struct json_writer w;
+    json_write_begin(&w, &text);
+    json_object_begin(&w, NULL);
+    json_put_u64(&w, "setup", 1);
+    json_put_string(&w, "context", d->context);
+    put_nodes(&w, "founders", &d->founders);
+    put_nodes(&w, "nodes", &d->nodes);
+    json_put_u64(&w, "next_id", d->next_id);
+    json_put_u64(&w, "days", d->days);
+    json_put_string(&w, "dns", d->dns);
+    json_put_string(&w, "queue_domain", d->queue_domain);
+    json_put_string(&w, "certs", d->certs);
+    json_object_end(&w);
+    bytes_put(&text, "\n", 2);
+    enum ctl_exit code = setup_write(o, d->path, SETUP_STATE_FILE, text_of(&text), 0600,
+                                     SETUP_OWN_GROUP);
+    bytes_fini(&text);
+    return code;
+}
+
+enum ctl_exit
+setup_dir_load(const struct options *o, struct setup_dir *d)
+{
+    char path[PATH_MAX];
+    struct bytes state = {0};
+    struct bytes token = {0};
+    if (!setup_exists(d->path, SETUP_STATE_FILE))
+        return ctl_fail(
+            o, CTL_NOT_FOUND,
+            "%s is not a setup directory: use --dir with the directory that "
+            "'setup create' wrote",
+            d->path);
+    enum ctl_exit code = setup_lock(o, d->path, &d->lock_fd);
+    if (code == CTL_DONE)
+        code = setup_read(o, d->path, SETUP_STATE_FILE, &state);
+    if (code == CTL_DONE && !parse_state(d, &state))
+        code = ctl_fail(o, CTL_FAILED, "%s/%s is corrupt: restore it from your backup",
+                        d->path, SETUP_STATE_FILE);
+    if (code == CTL_DONE)
+        code = setup_read(o, d->path, "cluster-token", &token);
+    (void)snprintf(d->token, sizeof d->token, "%.*s",
+                   (int)strcspn(text_of(&token), "\n"), text_of(&token));
+    (void)snprintf(path, sizeof path, "%s/admin.key", d->path);
+    if (code == CTL_DONE)
+        code = admin_key_read(o, path, &d->admin_key);
+    bytes_fini(&state);
+    bytes_fini(&token);
+    return code;
+}
+
+/* Writes a random secret as 2 * RANDOM_BYTES hexadecimal digits and a NUL. */
+static bool
+generate_secret(char *out)
+{
+    uint8_t random[RANDOM_BYTES];
+    if (RAND_priv_bytes(random, sizeof random) != 1)
+        return false;
+    for (size_t i = 0; i < sizeof random; i++)
+        (void)snprintf(out + 2 * i, 3, "%02x", random[i]);
+    explicit_bzero(random, sizeof random);
+    return true;
+}
+
+enum ctl_exit
+setup_dir_begin(const struct options *o,
+                struct setup_dir *d,
+                const struct setup_nodes *members)
+{
+    char path[PATH_MAX];
+    if (realpath(d->path, path) == NULL)
+        (void)snprintf(path, sizeof path, "%s", d->path);
+    for (size_t size = strlen(path); size > 1 && path[size - 1] == '/'; size--)
+        path[size - 1] = '\0';
+    const char *name = strrchr(path, '/') != NULL ? strrchr(path, '/') + 1 : path;
+    if (!context_is_name(name))
+        return ctl_fail(
+            o, CTL_USAGE,
+            "the directory's name '%s' becomes the name of a context: use "
+            "--dir with 1 to 64 letters, digits, dots, dashes or underscores",
+            name);
+    memcpy(d->context, name, strlen(name) + 1);
+    d->is_new = true;
+    d->founders = d->nodes = *members;
+    d->next_id = members->count + 1;
+    (void)snprintf(d->admin_key.id, sizeof d->admin_key.id, "admin");
+    if (!generate_secret(d->token) || !generate_secret(d->admin_key.secret))
+        return ctl_fail(o, CTL_FAILED, "the system provides no random numbers");
+    return CTL_DONE;
+}
+
+/* --- Certificates --- */
+
+/* Returns true if the operator supplies the file NAME.pem. */
+static bool
+is_supplied(const struct setup_dir *d, const char *name)
+{
+    char file[FILE_NAME_BYTES];
+    (void)snprintf(file, sizeof file, "%s.pem", name);
+    return d->certs[0] != '\0' && setup_exists(d->certs, file);
+}
+
+static enum ctl_exit
+read_part(const struct options *o,
+          const char *dir,
+          const char *name,
+          const char *extension,
+          struct bytes *out)
+{
+    char file[FILE_NAME_BYTES];
+    (void)snprintf(file, sizeof file, "%s.%s", name, extension);
+    enum ctl_exit code = setup_read(o, dir, file, out);
+    if (code == CTL_DONE &&
+        (out->size == 0 || !utf8_is_valid(slice_of(out->data, out->size))))
+        return ctl_fail(o, CTL_FAILED,
+                        "%s/%s is not in PEM format: convert or replace it", dir, file);
+    return code;
+}
+
+/* Generates a certificate. `ca` is empty for a self-signed CA. */
+static enum ctl_exit
+generate(const struct options *o,
+         const struct cert_request *request,
+         const struct setup_pair *ca,
+         struct setup_pair *out)
+{
+    char reason[CERT_REASON_MAX];
+    struct cert_pair pair = {0};
+    enum status st =
+        cert_make(request, text_of(&ca->cert), text_of(&ca->key), reason, &pair);
+    if (st == ST_RANGE)
+        return ctl_fail(o, CTL_USAGE, "%s: correct --dns", reason);
+    if (st != ST_OK)
+        return ctl_fail(o, CTL_FAILED,
+                        "cannot issue a %s certificate, because %s: supply a valid CA "
+                        "with --certs",
+                        request->kind == CERT_NODE ? "node" : "server", reason);
+    out->key.is_secret = out->is_generated = true;
+    bytes_put(&out->cert, pair.cert_pem, strlen(pair.cert_pem) + 1);
+    bytes_put(&out->key, pair.key_pem, strlen(pair.key_pem) + 1);
+    cert_pair_fini(&pair);
+    return CTL_DONE;
+}
+
+static void
+warn_of_expiry(const struct options *o, const char *name, const struct setup_pair *ca)
+{
+    time_t soon = time(NULL) + (time_t)CA_WARN_DAYS * DAY_SECS;
+    X509 *cert = setup_read_certificate(text_of(&ca->cert));
+    if (cert != NULL && X509_cmp_current_time(X509_get0_notAfter(cert)) > 0 &&
+        X509_cmp_time(X509_get0_notAfter(cert), &soon) < 0)
+        ctl_note(o,
+                 "%s.pem expires within %d days, and no certificate outlives its CA: "
+                 "supply a new CA with --certs",
+                 name, CA_WARN_DAYS);
+    X509_free(cert);
+}
+
+/* Reads the CA NAME.pem, or generates it for a new cluster. Its private key is optional.
+ * The operator's own files take precedence over those in the setup directory. */
+static enum ctl_exit
+load_ca(const struct options *o,
+        struct setup_dir *d,
+        const char *name,
+        struct setup_pair *ca)
+{
+    char text[CERT_COMMON_BYTES + 1];
+    if (d->is_new && !is_supplied(d, name)) {
+        (void)snprintf(text, sizeof text, "Holdfast %.40s %.10s", d->context, name);
+        return generate(o, &(struct cert_request){.kind = CERT_CA, .common = text}, ca,
+                        ca);
+    }
+    enum ctl_exit code =
+        read_part(o, is_supplied(d, name) ? d->certs : d->path, name, "pem", &ca->cert);
+    (void)snprintf(text, sizeof text, "%s.key", name);
+    if (code == CTL_DONE && d->certs[0] != '\0' && setup_exists(d->certs, text))
+        code = read_part(o, d->certs, name, "key", &ca->key);
+    else if (code == CTL_DONE && !d->is_new && setup_exists(d->path, text))
+        code = read_part(o, d->path, name, "key", &ca->key);
+    warn_of_expiry(o, name, ca);
+    return code;
+}
+
+/* Returns true if the operator supplies server certificates but no CA for them. */
+static bool
+uses_system_ca(const struct setup_dir *d)
+{
+    char name[SETUP_NAME_BYTES];
+    (void)snprintf(name, sizeof name, "server-%" PRIu64, d->nodes.nodes[0].id);
+    return !is_supplied(d, "ca") && (is_supplied(d, "server") || is_supplied(d, name));
+}
+
+static enum ctl_exit
+set_certs(const struct options *o, struct setup_dir *d, const char *certs)
+{
+    char path[PATH_MAX];
+    if (realpath(certs, path) == NULL || !setup_exists(path, "."))
+        return ctl_fail(o, CTL_NOT_FOUND,
+                        "%s is not a directory: use --certs with the directory of your "
+                        "own certificates",
+                        certs);
+    if (strlen(path) >= sizeof d->certs || !utf8_is_valid(slice_from_text(path)) ||
+        setup_exists(path, SETUP_STATE_FILE))
+        return ctl_fail(o, CTL_USAGE,
+                        "--certs must not be a setup directory, and its path must be "
+                        "UTF-8 text of less than %d bytes",
+                        SETUP_PATH_BYTES);
+    memcpy(d->certs, path, strlen(path) + 1);
+    return CTL_DONE;
+}
+
+enum ctl_exit
+setup_dir_configure(const struct options *o, struct setup_dir *d)
+{
+    const char *certs = o->certs != NULL ? o->certs : d->certs;
+    if (o->queue_domain != NULL && !setup_is_host(o->queue_domain))
+        return ctl_fail(
+            o, CTL_USAGE,
+            "'%.200s' is not a valid --queue-domain: use a domain name such "
+            "as q.example.net",
+            o->queue_domain);
+    if (o->dns != NULL &&
+        (strlen(o->dns) >= sizeof d->dns || !utf8_is_valid(slice_from_text(o->dns))))
+        return ctl_fail(o, CTL_USAGE, "--dns is too long or is not UTF-8 text");
+    if (o->queue_domain != NULL)
+        (void)snprintf(d->queue_domain, sizeof d->queue_domain, "%s", o->queue_domain);
+    if (o->dns != NULL)
+        (void)snprintf(d->dns, sizeof d->dns, "%s", o->dns);
+    if (o->days != 0)
+        d->days = o->days;
+    enum ctl_exit code = certs[0] != '\0' ? set_certs(o, d, certs) : CTL_DONE;
+    if (code == CTL_DONE)
+        code = load_ca(o, d, "cluster-ca", &d->cluster_ca);
+    if (code == CTL_DONE && !uses_system_ca(d))
+        code = load_ca(o, d, "ca", &d->ca);
+    if (code == CTL_DONE && d->is_new && o->certs != NULL &&
+        d->cluster_ca.is_generated && d->ca.is_generated)
+        return ctl_fail(o, CTL_NOT_FOUND,
+                        "%s contains none of server.pem, server-1.pem, ca.pem and "
+                        "cluster-ca.pem: give your certificates these names",
+                        o->certs);
+    return code;
+}
+
+/* Generates d->server for all nodes, the queue domain and the names in --dns. */
+static enum ctl_exit
+generate_server(const struct options *o, struct setup_dir *d)
+{
+    struct cert_request r = {.kind = CERT_SERVER, .days = d->days};
+    char wildcard[sizeof d->queue_domain + 2];
+    char dns[sizeof d->dns];
+    char *rest = dns;
+    for (size_t i = 0; i < d->nodes.count; i++)
+        r.names[r.name_count++] = d->nodes.nodes[i].host;
+    if (d->queue_domain[0] != '\0') {
+        (void)snprintf(wildcard, sizeof wildcard, "*.%s", d->queue_domain);
+        r.names[r.name_count++] = d->queue_domain;
+        r.names[r.name_count++] = wildcard;
+    }
+    memcpy(dns, d->dns, sizeof dns);
+    for (const char *name; (name = strsep(&rest, ", ")) != NULL;) {
+        if (name[0] == '\0')
+            continue;
+        if (r.name_count == CERT_NAMES_MAX)
+            return ctl_fail(o, CTL_USAGE,
+                            "a certificate has at most %d names: shorten --dns",
+                            CERT_NAMES_MAX);
+        r.names[r.name_count++] = name;
+    }
+    return generate(o, &r, &d->ca, &d->server);
+}
+
+/* Appends the operator's certificate NAME.pem and its key to pem, and verifies them. */
+static enum ctl_exit
+put_supplied(const struct options *o,
+             const struct setup_dir *d,
+             const char *name,
+             const char *covered,
+             bool is_node,
+             struct bytes *pem)
+{
+    char reason[SETUP_REASON_BYTES];
+    const struct setup_pair *ca = is_node ? &d->cluster_ca : &d->ca;
+    enum ctl_exit code = read_part(o, d->certs, name, "pem", pem);
+    bytes_put_u8(pem, '\n');
+    if (code == CTL_DONE)
+        code = read_part(o, d->certs, name, "key", pem);
+    if (code == CTL_DONE &&
+        !setup_verify(text_of(pem), text_of(&ca->cert), covered, is_node, reason))
+        return ctl_fail(
+            o, CTL_FAILED,
+            "%s/%s.pem %s. Supply a valid certificate with its chain, its key "
+            "as %s.key, and its CA as %s",
+            d->certs, name, reason, name,
+            is_node ? "cluster-ca.pem" : "ca.pem unless that CA is public");
+    return code;
+}
+
+/* Appends the node certificate or the server certificate of a node to pem, with its
+ * private key. */
+static enum ctl_exit
+put_certificate(const struct options *o,
+                struct setup_dir *d,
+                size_t index,
+                bool is_node,
+                struct bytes *pem)
+{
+    const struct setup_node *node = &d->nodes.nodes[index];
+    const struct setup_pair *ca = is_node ? &d->cluster_ca : &d->ca;
+    const struct cert_request request = {
+        .kind = CERT_NODE, .node_id = node->id, .days = d->days};
+    struct setup_pair *pair = is_node ? &d->issues[index].node : &d->server;
+    char name[SETUP_NAME_BYTES];
+    char node_name[SETUP_NAME_BYTES];
+    char reason[SETUP_REASON_BYTES];
+    setup_node_name(node->id, node_name);
+    const char *covered = is_node ? node_name : node->host;
+    (void)snprintf(name, sizeof name, "%s-%" PRIu64, is_node ? "node" : "server",
+                   node->id);
+    if (is_supplied(d, name))
+        return put_supplied(o, d, name, covered, is_node, pem);
+    if (!is_node && is_supplied(d, "server"))
+        return put_supplied(o, d, "server", covered, is_node, pem);
+    if (ca->key.size == 0)
+        return ctl_fail(
+            o, CTL_NOT_FOUND,
+            "there is no certificate for %s and no CA key to issue one: put "
+            "%s.pem and %s.key, or %s, into the directory in --certs",
+            node->host, name, name, is_node ? "cluster-ca.key" : "ca.key");
+    enum ctl_exit code = CTL_DONE;
+    if (!pair->is_generated)
+        code = is_node ? generate(o, &request, ca, pair) : generate_server(o, d);
+    bytes_put_text(pem, text_of(&pair->cert));
+    bytes_put(pem, pair->key.data, pair->key.size);
+    if (code == CTL_DONE &&
+        !setup_verify(text_of(pem), text_of(&ca->cert), covered, is_node, reason))
+        return ctl_fail(o, CTL_FAILED,
+                        "the new certificate for %s %s. %s must contain the issuing CA "
+                        "first, and then its chain up to the root",
+                        node->host, reason, is_node ? "cluster-ca.pem" : "ca.pem");
+    return code;
+}
+
+/* Checks that `setup install` will accept the secrets in the bundle. */
+static enum ctl_exit
+check_bundle(const struct options *o,
+             const struct setup_dir *d,
+             const struct bytes *text)
+{
+    struct bundle parsed = {0};
+    const char *invalid = bundle_parse(slice_from_text(text_of(text)), &parsed);
+    bundle_fini(&parsed);
+    if (invalid == NULL)
+        return CTL_DONE;
+    return ctl_fail(
+        o, CTL_FAILED,
+        "the %s in %s is not the one that 'setup create' wrote: restore the "
+        "directory from your backup",
+        invalid, d->path);
+}
+
+enum ctl_exit
+setup_dir_issue(const struct options *o,
+                struct setup_dir *d,
+                size_t index,
+                const struct setup_nodes *members)
+{
+    const struct setup_node *node = &d->nodes.nodes[index];
+    const struct setup_node *founder = setup_nodes_find(&d->founders, node->id);
+    struct bytes cluster = {.is_secret = true};
+    struct bytes server = {.is_secret = true};
+    struct bytes key = {.is_secret = true};
+    struct bytes initial = {0};
+    bool is_founder = founder != NULL && strcmp(founder->host, node->host) == 0;
+    bool is_member = index < d->member_count;
+    struct bundle b = {.node_id = node->id, .is_joining = !is_founder && !is_member};
+    struct setup_nodes peers = is_member    ? d->nodes
+                               : is_founder ? d->founders
+                                            : *members;
+    if (is_member)
+        peers.count = d->member_count;
+    enum ctl_exit code = put_certificate(o, d, index, true, &cluster);
+    if (code == CTL_DONE)
+        code = put_certificate(o, d, index, false, &server);
+    if (code == CTL_DONE) {
+        setup_nodes_write(&peers, &initial);
+        if (is_founder)
+            bytes_printf(&key, "%s:%s", d->admin_key.id, d->admin_key.secret);
+        bytes_put_u8(&key, 0);
+        b.text[BUNDLE_CLUSTER_TOKEN] = d->token;
+        b.text[BUNDLE_INITIAL_CLUSTER] = text_of(&initial);
+        b.text[BUNDLE_QUEUE_DOMAIN] = d->queue_domain;
+        b.text[BUNDLE_ADMIN_KEY] = text_of(&key);
+        b.text[BUNDLE_CLUSTER_CA] = text_of(&d->cluster_ca.cert);
+        b.text[BUNDLE_CLUSTER_PEM] = text_of(&cluster);
+        b.text[BUNDLE_SERVER_PEM] = text_of(&server);
+        d->issues[index].bundle.is_secret = true;
+        bundle_write(&b, &d->issues[index].bundle);
+        code = check_bundle(o, d, &d->issues[index].bundle);
+    }
+    bytes_fini(&cluster);
+    bytes_fini(&server);
+    bytes_fini(&key);
+    bytes_fini(&initial);
+    return code;
+}
+
+/* --- Context --- */
+
+static void
+put_url(const struct setup_node *node, struct bytes *out)
+{
+    bytes_put_text(out, "https://");
+    setup_put_address(node->host, SETUP_ADMIN_PORT, out);
+    bytes_put_u8(out, 0);
+}
+
+/* Returns true if the context lists the default admin port of one of d's nodes. */
+static bool
+has_node_url(const struct setup_dir *d, const struct context *c)
+{
+    struct bytes url = {0};
+    bool is_found = false;
+    for (size_t i = 0; i < d->nodes.count && !is_found; i++) {
+        bytes_clear(&url);
+        put_url(&d->nodes.nodes[i], &url);
+        is_found = strstr(c->url, text_of(&url)) != NULL;
+    }
+    bytes_fini(&url);
+    return is_found;
+}
+
+/* Sets the context's URLs to the admin ports of d's nodes. Any node can serve a command,
+ * so the nodes that do not fit are left out. */
+static void
+set_urls(const struct setup_dir *d, struct context *c)
+{
+    struct bytes url = {0};
+    for (size_t i = 0, used = 0; i < d->nodes.count; i++) {
+        bytes_clear(&url);
+        bytes_put_text(&url, used > 0 ? "," : "");
+        put_url(&d->nodes.nodes[i], &url);
+        if (used + url.size > sizeof c->url)
+            break;
+        memcpy(c->url + used, url.data, url.size);
+        used += url.size - 1;
+    }
+    bytes_fini(&url);
+}
+
+enum ctl_exit
+setup_dir_context(const struct options *o,
+                  const struct setup_dir *d,
+                  struct context *ret_context)
+{
+    struct context *c = ret_context;
+    char path[PATH_MAX];
+    *c = (struct context){.key = d->admin_key};
+    memcpy(c->name, d->context, sizeof c->name);
+    enum ctl_exit code =
+        context_exists(d->context) ? context_load(o, d->context, c) : CTL_DONE;
+    if (code != CTL_DONE)
+        return code;
+    if (strcmp(c->key.secret, d->admin_key.secret) != 0 &&
+        (d->is_new || !has_node_url(d, c)))
+        return ctl_fail(
+            o, CTL_EXISTS,
+            "the context '%s' belongs to another cluster: %srun 'holdfastctl "
+            "context delete %s'",
+            d->context, d->is_new ? "choose another name with --dir, or " : "",
+            d->context);
+    /* URLs that the operator has changed, for example to a load balancer, are kept. */
+    if (c->url[0] == '\0' || has_node_url(d, c))
+        set_urls(d, c);
+    c->ca[0] = '\0';
+    if (setup_exists(d->path, "ca.pem") && realpath(d->path, path) != NULL &&
+        snprintf(c->ca, sizeof c->ca, "%s/ca.pem", path) >= (int)sizeof c->ca)
+        return ctl_fail(o, CTL_USAGE, "the path of %s is too long", d->path);
+    return CTL_DONE;
+}
+
+enum ctl_exit
+setup_dir_save_context(const struct options *o, const struct setup_dir *d)
+{
+    struct context c;
+    enum ctl_exit code = setup_dir_context(o, d, &c);
+    if (code == CTL_DONE)
+        code = context_save(o, &c);
+    if (code == CTL_DONE && !context_is_in_use())
+        code = context_select(o, c.name);
+    context_fini(&c);
+    return code;
+}
+
+/* --- Saving --- */
+
+static enum ctl_exit
+write_part(const struct options *o,
+           const struct setup_dir *d,
+           const char *name,
+           const char *extension,
+           const struct bytes *text)
+{
+    char file[FILE_NAME_BYTES];
+    (void)snprintf(file, sizeof file, "%s%s", name, extension);
+    return setup_write(o, d->path, file, text_of(text),
+                       strcmp(extension, ".pem") == 0 ? 0644 : 0600, SETUP_OWN_GROUP);
+}
+
+/* Writes a certificate, and also its private key if this command generated that. The key
+ * of the operator's own CA is therefore never copied. */
+static enum ctl_exit
+write_pair(const struct options *o,
+           const struct setup_dir *d,
+           const char *name,
+           const struct setup_pair *pair)
+{
+    enum ctl_exit code =
+        pair->is_generated ? write_part(o, d, name, ".key", &pair->key) : CTL_DONE;
+    if (code == CTL_DONE && pair->cert.size > 0)
+        code = write_part(o, d, name, ".pem", &pair->cert);
+    return code;
+}
+
+/* Creates and locks a new directory, and writes the marker and the secrets. */
+static enum ctl_exit
+write_new(const struct options *o, struct setup_dir *d)
+{
+    char path[PATH_MAX];
+    struct bytes token = {.is_secret = true};
+    struct bytes key = {.is_secret = true};
+    enum ctl_exit code = setup_make_dirs(o, d->path, 0700);
+    if (code == CTL_DONE)
+        code = setup_lock(o, d->path, &d->lock_fd);
+    if (code == CTL_DONE && setup_exists(d->path, SETUP_STATE_FILE))
+        code =
+            ctl_fail(o, CTL_EXISTS,
+                     "another command has created %s: run this command again", d->path);
+    /* The marker is empty, so it needs no temporary file that a crash could leave. */
+    (void)snprintf(path, sizeof path, "%s/%s", d->path, SETUP_MARKER_FILE);
+    if (code == CTL_DONE && file_create(path, slice_from_text("")) == ST_IO)
+        code = ctl_fail_file(o, path);
+    bytes_printf(&token, "%s\n", d->token);
+    bytes_printf(&key, "%s:%s\n", d->admin_key.id, d->admin_key.secret);
+    bytes_put_u8(&token, 0);
+    bytes_put_u8(&key, 0);
+    if (code == CTL_DONE)
+        code = write_part(o, d, "cluster-token", "", &token);
+    if (code == CTL_DONE)
+        code = write_part(o, d, "admin", ".key", &key);
+    bytes_fini(&token);
+    bytes_fini(&key);
+    return code;
+}
+
+/* Renames ca.pem after the operator has switched to certificates of a public CA, so that
+ * the context no longer uses the file. */
+static enum ctl_exit
+retire_ca(const struct options *o, const struct setup_dir *d)
+{
+    if (!setup_exists(d->path, "ca.pem") ||
+        renameat(d->lock_fd, "ca.pem", d->lock_fd, "ca.pem.old") == 0)
+        return CTL_DONE;
+    return ctl_fail_file(o, d->path);
+}
+
+enum ctl_exit
+setup_dir_save(const struct options *o, struct setup_dir *d)
+{
+    char name[SETUP_NAME_BYTES];
+    enum ctl_exit code = d->is_new ? write_new(o, d) : CTL_DONE;
+    if (code == CTL_DONE)
+        code = write_pair(o, d, "cluster-ca", &d->cluster_ca);
+    if (code == CTL_DONE)
+        code = d->ca.cert.size > 0 ? write_pair(o, d, "ca", &d->ca) : retire_ca(o, d);
+    if (code == CTL_DONE)
+        code = write_pair(o, d, "server", &d->server);
+    for (size_t i = 0; i < d->nodes.count && code == CTL_DONE; i++) {
+        const struct setup_node *node = &d->nodes.nodes[i];
+        (void)snprintf(name, sizeof name, "node-%" PRIu64, node->id);
+        code = write_pair(o, d, name, &d->issues[i].node);
+        if (code == CTL_DONE && d->issues[i].bundle.size > 0)
+            code = write_part(o, d, node->host, ".bundle", &d->issues[i].bundle);
+    }
+    if (code == CTL_DONE)
+        code = write_state(o, d);
+    if (code != CTL_DONE)
+        return code;
+    (void)unlinkat(d->lock_fd, SETUP_MARKER_FILE, 0);
+    return setup_dir_save_context(o, d);
+}
