@@ -49,7 +49,16 @@ async function serveDuring(work) {
 
 /** Consumes the queue with the password from before its deletion. */
 async function checkMessages(round, ids) {
-  const got = await t.consume("orders", MESSAGES);
+  const subscriber = await t.client("orders", "subscriber", { capacity: 100 });
+  const got = [];
+  while (got.length < MESSAGES) {
+    const frame = await subscriber.take(() => true, "a message"); // Also removes the replies to acks.
+    if (frame.status !== undefined) continue;
+    got.push(frame);
+    subscriber.send({ id: frame.id, ack: 1 });
+  }
+  subscriber.send({ logout: true });
+  await subscriber.closed;
   const wrong = got.findIndex((m, i) => m.id !== ids[i] || m.body !== bodyOf(i));
   check(`${round}: all messages return in order with their ids, to a client with the old password`, wrong < 0, `message ${wrong}`);
   check(`${round}: no message is stored twice`, (await t.show("orders")).messages === 0);
