@@ -70,7 +70,7 @@ const name = (c) => words(c).join(" ");
 const table = () => JSON.parse(ctl(["help", "--json"]).stdout).commands;
 const anyArguments = (c) => {
   const required = c.arguments.replace(/\[[^\]]*\]+/g, "").trim();
-  return required === "" ? [] : required.split(" ").map((w) => ({ "SETTING=VALUE...": "max-tasks=9", "HOST:PORT": "127.0.0.1:1", ROLE: "admin", DATE: "2026-11-30" })[w] ?? "9");
+  return required === "" ? [] : required.split(" ").map((w) => ({ "SETTING=VALUE...": "max-tasks=9", "HOST:PORT": "127.0.0.1:1", ROLE: "admin", FILE: c.verb === "restore" ? logins : undefined, DATE: "2026-11-30" })[w] ?? "9");
 };
 
 before(async () => {
@@ -209,6 +209,7 @@ function calls() {
     ["key create", ["json", "--allow", "*:inspect"]], ["key set", ["json", "max-links=5"]], ["key show", ["json"]],
     ["key list"], ["key self", [], EXIT.usage], ["problems"], ["key rotate", ["json", "--yes"]], ["key delete", ["json", "--yes"]],
     ["backup", [join(home, "backup"), "--yes"]], ["backup verify", [join(home, "backup")]], ["restore", [join(home, "backup"), "--config", join(home, "none")], EXIT.notFound],
+    ["queue restore", ["demo", join(home, "backup")], EXIT.exists], ["topic restore", ["t", join(home, "backup")], EXIT.notFound],
     ["cert ca", [join(home, "ca")]], ["cert show", [cluster.info.ca]],
     ["setup create", ["a", "b"], EXIT.usage], ["setup install", [join(home, "none")], EXIT.notFound], ["setup invite", ["a"], EXIT.notFound], ["setup renew", [], EXIT.notFound],
     ["cluster step-down", [], EXIT.refused], ["cluster remove", ["9", "--yes"], undefined], ["cluster add", ["1"], undefined],

@@ -25,7 +25,7 @@ test("the description is valid OpenAPI and is served without a key", async () =>
 test("the description has every command and option of the node", async () => {
   for (const usage of (await api.ok("command/list")).commands) {
     const [noun, verb] = usage.split(" ");
-    if (noun === "backup") continue; // Backups use /v1/control.
+    if (noun === "backup" || noun === "import") continue; // These commands use /v1/control.
     const operation = description.paths[`/v1/${noun}/${verb}`]?.post;
     assert.ok(operation, usage);
     const { properties } = operation.requestBody.content["application/json"].schema;

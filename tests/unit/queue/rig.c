@@ -6,6 +6,7 @@
 #include "queue/bulk.h"
 #include "queue/format_version.h"
 #include "queue/producer.h"
+#include "queue/stored_message.h"
 
 #include <check.h>
 #include <stdio.h>
@@ -318,6 +319,31 @@ fill_sample_paging(struct record *record)
         record->segments = slice_from_text("8 bytes.");
 }
 
+static void
+fill_sample_import(struct record *record)
+{
+    static uint8_t encoded[128];
+    if (record->type == RECORD_IMPORT_PUBLISHED) {
+        record->published = (struct record_published){.producer = 3, .seq = 4};
+    } else if (record->type == RECORD_TOPIC_POSITION) {
+        record->position = (struct record_topic_position){12, 1796000000123u, 1000};
+    } else {
+        struct queue q = {.number = 9};
+        struct message m = {.fields = message_fields_default(),
+                            .queue = &q,
+                            .body = blob_new(0),
+                            .state = MESSAGE_WAITING};
+        struct bytes out = {0};
+        (void)stored_message_put(&out, &m, 77, 0, 0);
+        ck_assert_uint_le(out.size, sizeof encoded);
+        memcpy(encoded, out.data, out.size);
+        record->import =
+            (struct record_import){4711, 2, 77, slice_of(encoded, out.size)};
+        bytes_fini(&out);
+        blob_put(m.body);
+    }
+}
+
 bool
 rig_is_type(int type)
 {
@@ -421,6 +447,8 @@ rig_sample(enum record_type type)
         record.feed = (struct record_feed){.cursor = {4711, 12}, .count = 3};
     } else if (type >= RECORD_PAGE_OUT && type <= RECORD_SEGMENT_DROP) {
         fill_sample_paging(&record);
+    } else if (type >= RECORD_IMPORT_MESSAGE && type <= RECORD_TOPIC_POSITION) {
+        fill_sample_import(&record);
     } else if (type == RECORD_TASK_SET) {
         record.task =
             (struct queue_task){.total = 9, .key_size = 1, .target_name = "to"};
