@@ -9,8 +9,8 @@ import { messageKey, messageKind, subject } from "./pools.mjs";
 import { toJson } from "./random.mjs";
 import { adminRequest, sendAdminRequest } from "./websocket.mjs";
 
-// These commands have no OpenAPI operation. They take no arguments here, and the backup step also covers them.
-const STREAM_COMMANDS = ["backup stream", "backup state", "backup position", "backup archive"];
+// These commands have no OpenAPI operation. They take no arguments here, and other steps or tests cover them.
+const STREAM_COMMANDS = ["backup stream", "backup state", "backup position", "backup archive", "import begin", "import write", "import finish"];
 const CONTROL_PATH = "/v1/control";
 // A password hash takes about 0.1 s of CPU time, so the run earns one hash in this many steps.
 const STEPS_PER_HASH = 25;
