@@ -189,7 +189,7 @@ backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
     }
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (q->topic != NULL && q->fence.phase == FENCE_NONE)
+        if (q->topic != NULL)
             drop_unused_subscriptions(s, q->topic);
     }
     const struct tree_node *key;

@@ -209,12 +209,14 @@ expire_and_dispatch(struct broker *b, struct leader_queue *lq, enum timer_kind k
     dispatch(b, lq);
 }
 
-/* Handles a queue's lifetime timer or expiry timer. Either can delete the queue, which
- * frees lq. */
+/* Handles a queue's timer for its fence, its lifetime or expiry. The last two can delete the
+ * queue, which frees lq. */
 static void
-expire_or_delete(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
+maintain(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
 {
-    if (kind == TIMER_LIFETIME)
+    if (kind == TIMER_FENCE)
+        fence_step(b, lq);
+    else if (kind == TIMER_LIFETIME)
         temporary_check(b, lq);
     else if (!expiry_delete_unused(b, lq))
         expiry_step(b, lq);
@@ -257,7 +259,8 @@ fire(struct broker *b, struct timer *timer)
         break;
     case TIMER_EXPIRY:
     case TIMER_LIFETIME:
-        expire_or_delete(b, timer->owner, timer->kind);
+    case TIMER_FENCE:
+        maintain(b, timer->owner, timer->kind);
         break;
     case TIMER_CLIENT_ID:
         connection_retry(b, timer->owner);
@@ -297,9 +300,6 @@ fire(struct broker *b, struct timer *timer)
         break;
     case TIMER_BROWSER:
         browser_step(b, timer->owner);
-        break;
-    case TIMER_FENCE:
-        fence_step(b, timer->owner);
         break;
     case TIMER_PUSH:
         admin_push(b, timer->owner);

@@ -18,6 +18,7 @@
 #include <assert.h>
 #include <string.h>
 
+#define RANK_MAX          8
 #define POSTPONE_MS       1000
 #define STEP_BYTES        (1u << 20) /* The messages that one fence_step() logs. */
 #define STEP_RETRY_MS     10
@@ -82,7 +83,9 @@ check_member(const struct queue *root, const struct queue *q)
             return (struct fence_obstacle){OBSTACLE_TASK, q, q};
     for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
         const struct subscription *sub = q->topic->subscriptions[i];
-        if (sub->queue != NULL && subscription_lag(sub) > 0)
+        if (sub->queue == NULL)
+            return (struct fence_obstacle){OBSTACLE_MISSING_QUEUE, q, NULL};
+        if (subscription_lag(sub) > 0)
             return (struct fence_obstacle){OBSTACLE_BEHIND, sub->queue, q};
     }
     return (struct fence_obstacle){OBSTACLE_NONE, NULL, NULL};
@@ -131,17 +134,33 @@ fence_plan(const struct state *s,
     return obstacle;
 }
 
+/* Returns a number up to RANK_MAX that is higher for a topic than for a queue, and higher for a queue
+ * than for its dead-letter queue unless their chain is very long or a cycle. */
+static int
+rank_of(const struct state *s, const struct queue *q)
+{
+    int rank = 0;
+    if (q->topic != NULL)
+        return RANK_MAX;
+    while (rank < RANK_MAX - 1 && (q = queue_dead_target(s, q)) != NULL)
+        rank++;
+    return rank;
+}
+
 void
 fence_members(const struct state *s,
               const struct uuid *move,
               struct fence_group *ret_group)
 {
     ret_group->count = 0;
-    LIST_FOREACH (node, &s->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (q->fence.phase != FENCE_NONE && uuid_compare(&q->fence.move, move) == 0 &&
-            ret_group->count < FENCE_GROUP_MAX)
-            ret_group->members[ret_group->count++] = q;
+    for (int rank = RANK_MAX; rank >= 0; rank--) {
+        LIST_FOREACH (node, &s->queues) {
+            struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+            if (q->fence.phase != FENCE_NONE &&
+                uuid_compare(&q->fence.move, move) == 0 && rank_of(s, q) == rank &&
+                ret_group->count < FENCE_GROUP_MAX)
+                ret_group->members[ret_group->count++] = q;
+        }
     }
 }
 

@@ -43,7 +43,8 @@ enum fence_obstacle_kind {
     OBSTACLE_DEAD_LETTERS, /* The queue `other` sends its dead letters to `member`. */
     OBSTACLE_SUBSCRIPTION, /* The topic `other` sends messages to `member`. */
     OBSTACLE_BEHIND,       /* `member` has unread messages in the archive of `other`. */
-    OBSTACLE_TASK,         /* A running task of `other` changes `member`. */
+    OBSTACLE_MISSING_QUEUE, /* A subscription of the topic `member` has no queue. */
+    OBSTACLE_TASK,          /* A running task of `other` changes `member`. */
 };
 
 struct fence_obstacle {
@@ -57,7 +58,7 @@ struct fence_obstacle {
 struct fence_obstacle fence_plan(const struct state *s,
                                  const struct queue *root,
                                  struct fence_group *ret_group);
-/* Stores the queues and topics of the move with this id in ret_group. */
+/* Stores the queues and topics of the move with this id in ret_group. A topic comes first, and a queue precedes its dead-letter queue. */
 void fence_members(const struct state *s,
                    const struct uuid *move,
                    struct fence_group *ret_group);

@@ -26,6 +26,7 @@
 #include "base/mem.h"
 #include "base/version.h"
 #include "broker/audit.h"
+#include "broker/fence.h"
 #include "queue/snapshot_scan.h"
 #include "raft/disk/snapshot_read.h"
 #include "replica/backlog_pins.h"
@@ -85,10 +86,11 @@ struct backup {
     /* The remaining fields belong to the pool thread during BACKUP_LISTING. */
     uv_work_t work;
     /* True for a backup of a single queue. Such a backup sends only the backlog
-     * segments of the queues whose numbers are in `queues`: the queue itself and, if
-     * backup_includes() selects it, its dead-letter queue. */
+     * segments of the queues that backup_includes() selects, whose numbers are in
+     * `queues`. */
     bool is_filtered;
-    uint32_t queues[2];
+    uint32_t queue_count;
+    uint32_t queues[FENCE_GROUP_MAX];
     enum status listed; /* The result of reading the snapshot. */
     uint64_t lacking;   /* The number of listed segments whose files are too short. */
 };
@@ -243,7 +245,7 @@ found_cb(void *ctx, const struct backlog_segment *g)
     struct backup_section *section = &b->source->backlog;
     const struct listed_segment listed = backlog_listed(g);
     bool is_wanted = !b->is_filtered;
-    for (size_t i = 0; i < sizeof b->queues / sizeof b->queues[0]; i++)
+    for (size_t i = 0; i < b->queue_count; i++)
         is_wanted = is_wanted || b->queues[i] == g->queue;
     if (!is_wanted)
         return;
@@ -303,12 +305,12 @@ select_queues(struct backup *b, const char *name)
 {
     const struct state *s = replica_state(b->node->replica);
     const struct queue *kept = state_queue_or_topic(s, slice_from_text(name));
-    size_t count = 0;
     b->is_filtered = true;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (kept != NULL && q->topic == NULL && backup_includes(s, q, kept))
-            b->queues[count++] = q->number;
+        if (kept != NULL && q->topic == NULL && backup_includes(s, q, kept) &&
+            b->queue_count < FENCE_GROUP_MAX)
+            b->queues[b->queue_count++] = q->number;
     }
 }
 

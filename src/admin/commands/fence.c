@@ -133,6 +133,10 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
                      "move %s' instead, "
                      "or remove the subscription",
                      other, member, other);
+    else if (obstacle.kind == OBSTACLE_MISSING_QUEUE)
+        bytes_put_text(
+            out, "one of its subscriptions names a queue that does not exist. Create "
+                 "that queue, or remove the subscription (see 'subscription list')");
     else if (obstacle.kind == OBSTACLE_BEHIND)
         bytes_printf(out,
                      "the subscription %s is behind the topic %s. Resume it if it is "

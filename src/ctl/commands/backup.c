@@ -394,6 +394,12 @@ backup_to_file(const struct options *o, const char *file, bool is_quiet)
     return code;
 }
 
+enum ctl_exit
+backup_save(const struct options *o, const char *file)
+{
+    return backup_to_file(o, file, true);
+}
+
 /* --- standard output --- */
 
 /* Creates the backup in a temporary directory, and copies it to d->fd. */

@@ -11,4 +11,8 @@ void publish_text(const struct options *o,
                   struct slice body,
                   struct bytes *out);
 
+/* Creates and verifies the backup `file` as the command "backup" does with the options in o, but prints no
+ * result. On failure, prints an error and returns the exit code. */
+enum ctl_exit backup_save(const struct options *o, const char *file) MUST_USE;
+
 #endif

@@ -17,6 +17,8 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/filter.c src/ctl/commands/filter.h \
 	src/ctl/commands/import.c src/ctl/commands/import.h \
 	src/ctl/commands/lists.c \
+	src/ctl/commands/move.c src/ctl/commands/move.h \
+	src/ctl/commands/move_keys.c \
 	src/ctl/commands/pub.c \
 	src/ctl/commands/setup.c \
 	src/ctl/commands/setup_bundle.c src/ctl/commands/setup_bundle.h \

@@ -1,0 +1,129 @@
+/* Checks or copies the access keys that the clients of a moving queue use.
+ *
+ * A key's permissions can match other queues of the target cluster, so a key is copied only if the
+ * operator asks for that. An existing key is never changed. */
+#include "base/limits.h"
+#include "ctl/cli/answer.h"
+#include "ctl/commands/move.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* A reply to "key export". */
+struct exported_key {
+    struct control_reply reply;
+    struct json_object
+        fields; /* Borrows from the reply. Has no members if the key does not exist. */
+};
+
+static enum ctl_exit
+export_key(struct move_cluster *c, const char *id, struct exported_key *key)
+{
+    enum ctl_exit code = move_request(c, (const char *[]){"key", "export", id, NULL},
+                                      CTL_NOT_FOUND, &key->reply);
+    if (code == CTL_DONE && key->reply.exit == CTL_DONE &&
+        !reply_parse(slice_of(key->reply.json.data, key->reply.json.size),
+                     &key->fields))
+        return ctl_fail(&c->options, CTL_FAILED, "cannot parse the node's reply");
+    return code;
+}
+
+static void
+exported_key_fini(struct exported_key *key)
+{
+    if (key->reply.json.size > 0)
+        explicit_bzero(key->reply.json.data, key->reply.json.size);
+    control_reply_fini(&key->reply);
+    json_object_fini(&key->fields);
+}
+
+static bool
+is_same(const struct exported_key *a, const struct exported_key *b, const char *field)
+{
+    return slice_equal(reply_text(&a->fields, field), reply_text(&b->fields, field));
+}
+
+/* A retry after a lost reply finds that the key exists, which is not an error. */
+static enum ctl_exit
+import_key(struct move_cluster *target, const struct exported_key *key)
+{
+    struct control_reply reply = {.exit = CTL_DONE};
+    struct bytes data = {0};
+    bytes_put_slice(&data, reply_text(&key->fields, "data"));
+    bytes_put_u8(&data, 0);
+    enum ctl_exit code = move_request(
+        target, (const char *[]){"key", "import", (const char *)data.data, NULL},
+        CTL_EXISTS, &reply);
+    explicit_bzero(data.data, data.size);
+    bytes_fini(&data);
+    control_reply_fini(&reply);
+    return code;
+}
+
+static enum ctl_exit
+move_key(const struct options *o,
+         struct move_cluster *source,
+         struct move_cluster *target,
+         const char *id,
+         bool is_check)
+{
+    struct exported_key here = {.reply.exit = CTL_DONE};
+    struct exported_key there = {.reply.exit = CTL_DONE};
+    json_object_init(&here.fields);
+    json_object_init(&there.fields);
+    enum ctl_exit code = export_key(source, id, &here);
+    if (code == CTL_DONE)
+        code = export_key(target, id, &there);
+    bool is_missing = there.reply.exit == CTL_NOT_FOUND;
+    if (code != CTL_DONE || reply_text(&here.fields, "secret").size == 0) {
+        /* No client can use a key that was deleted meanwhile, or that has no secret. */
+    } else if (is_missing && o->keys == NULL) {
+        code = ctl_fail(o, CTL_REFUSED,
+                        "clients may use the access key '%s', which the target cluster "
+                        "lacks. Add '--keys copy' to copy "
+                        "such keys with all their permissions, or '--keys ignore'",
+                        id);
+    } else if (is_missing && is_check) {
+        ctl_note(o, "the move copies the access key '%s', which allows %.*s", id,
+                 (int)reply_text(&here.fields, "allow").size,
+                 (const char *)reply_text(&here.fields, "allow").data);
+    } else if (is_missing) {
+        code = import_key(target, &here);
+    } else if (!is_same(&here, &there, "secret")) {
+        code = ctl_fail(o, CTL_REFUSED,
+                        "the access key '%s' has another secret in the target cluster, "
+                        "which would reject its clients. "
+                        "Give them a key with a new name, or add '--keys ignore'",
+                        id);
+    } else if (is_check && !is_same(&here, &there, "allow")) {
+        ctl_note(o,
+                 "the access key '%s' has other permissions in the target cluster, and "
+                 "keeps them",
+                 id);
+    }
+    exported_key_fini(&here);
+    exported_key_fini(&there);
+    return code;
+}
+
+enum ctl_exit
+move_keys(const struct options *o,
+          struct move_cluster *source,
+          struct move_cluster *target,
+          struct slice ids,
+          bool is_check)
+{
+    enum ctl_exit code = CTL_DONE;
+    struct slice element;
+    if (ids.size == 0 || (o->keys != NULL && strcmp(o->keys, "ignore") == 0))
+        return CTL_DONE;
+    while (code == CTL_DONE && reply_next(&ids, &element)) {
+        /* An id needs no escapes, so it is the text between the quotes. */
+        char id[LIMIT_ACCESS_ID_BYTES + 1];
+        (void)snprintf(id, sizeof id, "%.*s",
+                       element.size < 2 ? 0 : (int)element.size - 2,
+                       (const char *)element.data + 1);
+        code = move_key(o, source, target, id, is_check);
+    }
+    return code;
+}

@@ -1,0 +1,138 @@
+// Tests of "queue move" and "topic move" between two clusters of one node. tests/drills/move adds load and failovers.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { connect } from "node:net";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { after, before, test } from "node:test";
+import { Connection } from "./amqp.mjs";
+import { Client, Cluster, program, until } from "./lib.mjs";
+import { HttpConnection, outcome, smqRequest, sqsRequest } from "./sqs_smq.mjs";
+
+let source, target;
+
+/** Runs holdfastctl on the source's control socket, or without a socket for "context". */
+function ctl(...args) {
+  const socket = args[0] === "context" ? [] : ["--socket", source.info.nodes[0].socket];
+  const env = { ...process.env, XDG_CONFIG_HOME: join(source.dir, "config") };
+  return spawnSync(program("ctl", "holdfastctl"), [...socket, ...args], { env, cwd: source.dir, encoding: "utf8" });
+}
+
+const move = (noun, name, ...more) => ctl(noun, "move", name, "--to", "new", "--yes", "--drain", "0", ...more);
+const succeeds = ({ status, stderr }) => assert.equal(status, 0, stderr);
+const show = (cluster, name) => cluster.ctl(1, "queue", "show", name);
+
+function fails({ status, stderr }, text) {
+  assert.notEqual(status, 0);
+  assert.match(stderr, text);
+}
+
+/** Sends "queue fence", which holdfastctl does not offer, to a control socket. Returns the JSON of the reply. */
+async function sendFence(cluster, ...args) {
+  const socket = connect(cluster.info.nodes[0].socket);
+  socket.write(`${JSON.stringify({ argv: ["queue", "fence", ...args] })}\n`);
+  const [line] = await once(createInterface(socket), "line").finally(() => socket.destroy());
+  assert.equal(JSON.parse(line).exit, 0, line);
+  return JSON.parse(line).json;
+}
+
+/** Takes a move through the phases, as a command does that is then interrupted. */
+async function fence(name, ...phases) {
+  const ids = [randomUUID(), (await sendFence(target, name, "status")).cluster];
+  for (const phase of phases) await sendFence(source, name, phase, ...ids);
+}
+
+const sqs = (cluster, action, name, more = {}, key = cluster.info.access_key) =>
+  HttpConnection.once(cluster.info.nodes[0].sqs, sqsRequest(key, action, { QueueUrl: `http://localhost/000000000000/${name}`, ...more }));
+
+before(async () => {
+  [source, target] = [await Cluster.up({ nodes: 1 }), await Cluster.up({ nodes: 1 })];
+  for (const [name, { info, dir }] of Object.entries({ new: target, old: source }))
+    succeeds(ctl("context", "set", name, "--url", info.nodes[0].admin, "--ca", info.ca, "--key-file", join(dir, "access-key.json")));
+});
+after(() => [source, target].forEach((cluster) => cluster?.down()));
+
+test("a closed fence disconnects or rejects the clients of every protocol, also after a restart", async () => {
+  const node = source.info.nodes[0];
+  const key = source.info.access_key;
+  const subscriber = await source.subscriber(1);
+  assert.equal((await (await source.publisher()).ask({ body: "volatile", durability: 0 })).status, "Success.");
+  await subscriber.message();
+  const attached = await Connection.open(node.amqp);
+  await attached.sender("demo");
+  await fence("demo", "draining", "closed");
+  await subscriber.closed;
+  assert.match(await attached.ended(), /^amqp:connection:forced/);
+  await until(() => show(source, "demo").durable === 1);
+  source.run("stop", "1");
+  source.run("start", "1");
+
+  await assert.rejects(source.publisher(), /closed/);
+  assert.equal((await (await Client.open(node.url, source.ca)).ask(source.login("publisher", { extended: true }))).code, 508);
+  await assert.rejects((await Connection.open(node.amqp)).receiver("demo"), /amqp:connection:forced/);
+  await assert.rejects((await (await Connection.open(node.amqp)).relay()).send({ to: "queues/demo", body: "x" }), /amqp:connection:forced/);
+  const http = await HttpConnection.open(node.sqs);
+  assert.equal((await http.ask(sqsRequest(key, "CreateQueue", { QueueName: "demo" }))).status, 503);
+  await http.closed;
+  assert.equal(outcome(await HttpConnection.once(node.sqs, smqRequest(key, "GET", "/queues/demo/messages"))), "500 InternalError");
+
+  source.ctl(1, "queue", "create", "other");
+  source.ctl(1, "topic", "create", "other");
+  fails(ctl("msg", "add", "x", "--queue", "demo"), /moved|moving/);
+  fails(ctl("msg", "purge", "--queue", "demo", "--yes"), /moving/);
+  fails(ctl("msg", "move", "--queue", "other", "--to", "demo"), /moved|moving/);
+  fails(ctl("queue", "delete", "demo", "--yes"), /moving/);
+  fails(ctl("queue", "set", "other", "dead-letter-queue=demo"), /moving/);
+  fails(ctl("subscription", "bind", "demo", "--topic", "other"), /moved|moving/);
+});
+
+test("an abort reopens the queue with its messages, but is rejected after the commit", async () => {
+  succeeds(move("queue", "demo", "--abort"));
+  const subscriber = await source.subscriber(1);
+  assert.equal((await subscriber.message()).body, "volatile");
+  await subscriber.drop();
+  await fence("other", "draining", "closed", "committed");
+  fails(move("queue", "other", "--abort"), /cannot abort/);
+  succeeds(move("queue", "other")); // The move resumes without its backup file.
+  assert.equal(show(source, "other").move_phase, "moved");
+  assert.equal(outcome(await sqs(target, "SendMessage", "other", { MessageBody: "x" })), "200");
+});
+
+test("a move that is not safe is rejected and changes nothing", () => {
+  source.ctl(1, "queue", "create", "shared");
+  for (const name of ["a", "b"]) source.ctl(1, "queue", "create", name, "dead-letter-queue=shared");
+  fails(move("queue", "a"), /the queue b would stay, but sends its dead letters to shared/);
+  fails(move("queue", "demo"), /already has a queue or topic named demo/);
+  fails(ctl("queue", "move", "demo", "--to", "old", "--yes"), /refers to the source cluster/);
+  fails(move("queue", "missing"), /there is no queue/);
+  assert.equal(show(source, "a").move_phase, undefined);
+});
+
+test("a topic moves with its subscribed queues, their dead letters and their access keys", async () => {
+  const key = source.ctl(1, "key", "create", "news", "--allow", "news*:publish,consume");
+  source.ctl(1, "topic", "create", "news");
+  source.ctl(1, "subscription", "create", "news-own", "--topic", "news");
+  source.ctl(1, "queue", "create", "news-dead");
+  source.ctl(1, "queue", "create", "news-bound", "dead-letter-queue=news-dead");
+  source.ctl(1, "subscription", "bind", "news-bound", "--topic", "news");
+  for (const MessageBody of ["1", "2"]) assert.equal(outcome(await sqs(source, "SendMessage", "news", { MessageBody }, key)), "200");
+  for (const queue of ["news-own", "news-bound"]) {
+    const [{ MessageId }] = JSON.parse((await sqs(source, "ReceiveMessage", queue)).text).Messages;
+    source.ctl(1, "dlq", "move", MessageId, "--queue", queue);
+  }
+  fails(move("queue", "news-bound"), /Use 'topic move news'/);
+  fails(move("topic", "news"), /the access key 'news'/);
+  succeeds(move("topic", "news", "--keys", "copy"));
+
+  assert.equal((await sqs(source, "SendMessage", "news", { MessageBody: "old" }, key)).status, 503);
+  assert.equal(outcome(await sqs(target, "SendMessage", "news", { MessageBody: "3" }, key)), "200");
+  const names = ["news-own", "news-own.dlq", "news-bound", "news-dead"];
+  assert.deepEqual(names.map((name) => show(target, name).messages), [2, 1, 2, 1]);
+  assert.deepEqual(names.map((name) => show(source, name).messages), [0, 0, 0, 0]);
+  target.ctl(1, "msg", "move", "--queue", "news-dead"); // The dead letter still knows its source queue.
+  assert.equal(show(target, "news-bound").messages, 3);
+  succeeds(move("topic", "news"));
+  succeeds(ctl("queue", "delete", "news-own", "--yes"));
+});
