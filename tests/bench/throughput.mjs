@@ -8,16 +8,18 @@
 // nodes (throughput_load.c). Each round runs every case once, after a warm-up of a fifth of its duration. The table
 // shows the medians of the rounds. --old adds the same cases for the server in another build directory.
 //
-// "cpu" is the CPU time of all nodes in seconds per 100,000 messages, and "client" is that of the load generator. "other"
-// is the share of the machine that neither used. It includes the kernel's disk threads, and a high value means that
-// other programs disturbed the run. The data is in TMPDIR. HOLDFAST_BIN selects another build directory.
+// "cpu" is the CPU time of all nodes in seconds per 100,000 messages, "core" is that of the leader's core thread, and
+// "client" is that of the load generator. "other" is the share of the machine that neither the nodes nor the generator
+// used. It includes the kernel's disk threads, and a high value means that other programs disturbed the run.
+// The data is in TMPDIR. HOLDFAST_BIN selects another build directory.
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { cpus } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { parseArgs, promisify } from "node:util";
-import { Cluster, root } from "../e2e/lib.mjs";
+import { Cluster, root, sleep } from "../e2e/lib.mjs";
 
 const text = (fallback) => ({ type: "string", ...(fallback && { default: fallback }) });
 const { values: arg } = parseArgs({
@@ -51,6 +53,16 @@ async function run(path, args) {
   return JSON.parse((await running.finally(() => cleanups.delete(stop))).stdout);
 }
 
+/** Returns the share of one CPU that the main thread of a process uses in the middle of the measured time. In the server,
+ * that thread is the core thread. */
+async function mainThreadLoad(pid) {
+  const cpuMs = () => Number(readFileSync(`/proc/${pid}/task/${pid}/schedstat`, "utf8").split(" ")[0]) / 1e6;
+  await sleep(350 * arg.seconds);
+  const [usedMs, beganMs] = [cpuMs(), performance.now()];
+  await sleep(750 * arg.seconds);
+  return (cpuMs() - usedMs) / (performance.now() - beganMs);
+}
+
 /** Runs the load against the nodes, of which the first is the leader. Returns the figures of one table row. */
 async function load({ cluster, mode, size, durability }, nodes, login) {
   const isBatched = mode !== "base";
@@ -59,10 +71,12 @@ async function load({ cluster, mode, size, durability }, nodes, login) {
     publisher: JSON.stringify(login("publisher", more)), subscriber: JSON.stringify(login("subscriber", { capacity: CAPACITY, ...more })),
     batch: Number(isBatched), size, durability, "warm-ms": Math.round(200 * arg.seconds), ms: Math.round(1000 * arg.seconds), pids: nodes.map(({ pid }) => pid),
   };
+  const coreLoad = mainThreadLoad(nodes[0].pid);
   const r = await run("tests/bench/throughput-load", [cluster.info.ca, ...nodes.map(({ url }) => url), ...Object.entries(options).map((pair) => pair.join("="))]);
   const idle = r.idleTicks / r.allTicks;
   const other = Math.max(0, 1 - idle - (r.serverUs + r.ownUs) / r.us / cpus().length);
-  return { rate: (r.messages * 1e6) / r.us, cpu: r.serverUs / r.messages / 10, client: r.ownUs / r.messages / 10, idle, other };
+  const core = ((await coreLoad) * r.us) / r.messages / 10;
+  return { core, rate: (r.messages * 1e6) / r.us, cpu: r.serverUs / r.messages / 10, client: r.ownUs / r.messages / 10, idle, other };
 }
 
 function measureServer(one) {
@@ -96,9 +110,10 @@ function printTable(cases) {
     const other = cases.find((c) => ["mode", "size", "durability", "isOld"].every((key) => c[key] === wanted[key]));
     return other === undefined || other === one ? "" : (figure(one, name) / figure(other, name)).toFixed(2);
   };
-  row("mode", "bytes", "durability", "rate/s", "cpu", "client", "idle", "other", "cpu/floor", "rate/base", "rate/d1", arg.old ? "cpu/old" : "");
+  row("mode", "bytes", "durability", "rate/s", "cpu", "core", "client", "idle", "other", "cpu/floor", "rate/base", "rate/d1", arg.old ? "cpu/old" : "");
   for (const one of cases)
-    row(`${one.isOld ? "old " : ""}${one.mode}`, one.size, one.durability, figure(one, "rate").toFixed(0), figure(one, "cpu").toFixed(3), figure(one, "client").toFixed(3),
+    row(`${one.isOld ? "old " : ""}${one.mode}`, one.size, one.durability, figure(one, "rate").toFixed(0), figure(one, "cpu").toFixed(3), figure(one, "core").toFixed(3),
+      figure(one, "client").toFixed(3),
       percent(figure(one, "idle")), percent(figure(one, "other")), ratio(one, "cpu", { mode: "floor", isOld: false }), ratio(one, "rate", { mode: "base" }),
       ratio(one, "rate", { durability: 1 }), ratio(one, "cpu", { isOld: true }));
 }
