@@ -166,7 +166,9 @@ test("every command fails with one JSON document if the server is unreachable", 
       const r = ctl([...given, ...transport], { env: { HOME: home } });
       if (c.machine) document(r, name(c));
       else {
-        assert.ok([EXIT.unreachable, EXIT.usage, EXIT.failed].includes(r.status), `${name(c)} ${transport}: ${r.status} ${r.stderr}`);
+        // A restore reads its file before it connects.
+        const expected = c.verb === "restore" ? [EXIT.notFound] : [EXIT.unreachable, EXIT.usage, EXIT.failed];
+        assert.ok(expected.includes(r.status), `${name(c)} ${transport}: ${r.status} ${r.stderr}`);
         document(r, name(c));
       }
       if (!c.machine && c.wss && transport[0] === "--url") assert.equal(r.status === EXIT.usage || r.status === EXIT.unreachable, true, r.stderr);
@@ -218,7 +220,8 @@ function calls() {
   ];
 }
 /** These commands are tested in other files. This file checks only that they fail with one JSON document. */
-const elsewhere = ["audit", "notifications", "cluster replace", "cluster invite", "cert node", "cert server"];
+const elsewhere = ["audit", "notifications", "cluster replace", "cluster invite", "cert node", "cert server",
+  "queue move", "topic move", "queue restore", "topic restore"];
 
 test("every command prints one document with --json", () => {
   const commands = table();

@@ -6,6 +6,7 @@
 #include "backlog.h"
 #include "bindings.h"
 #include "broker/internal.h"
+#include "client.h"
 #include "links.h"
 #include "outputs.h"
 #include "pull.h"
@@ -162,7 +163,8 @@ static void
 check_retention(const struct message *m, uint64_t now_ms)
 {
     bool is_deep = strcmp(m->queue->name, DEEP_QUEUE) == 0;
-    if (bound_queue_named(m->queue->name) != BOUND_QUEUES)
+    if (bound_queue_named(m->queue->name) != BOUND_QUEUES ||
+        strcmp(m->queue->name, MOVE_QUEUE) == 0)
         return; /* These queues have no retention. */
     uint64_t keep_ms = 1000 * (is_deep ? world->deep->retention_secs
                                        : pull_world(world).retention_secs);

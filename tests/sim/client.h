@@ -210,6 +210,8 @@ void subscriber_away(struct sim *s, struct sim_client *c);
 
 /* --- Moves to another cluster: client_move.c --- */
 
+#define MOVE_QUEUE "moving"
+
 /* Returns true if this run has a queue that moves. */
 bool move_is_simulated(const struct sim *s);
 /* Allocates the state of that simulation. The caller frees it with mem_free(). */

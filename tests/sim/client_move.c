@@ -20,7 +20,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define QUEUE        "moving"
 #define DEAD_QUEUE   "moving-dead"
 #define MESSAGES_MAX 4096
 #define CLOSINGS_MAX 1024
@@ -83,8 +82,8 @@ static void
 create(struct sim *s, struct sim_node *n)
 {
     const struct queue *dead = find(replica_state(n->replica), DEAD_QUEUE);
-    struct queue_spec spec = {.name =
-                                  slice_from_text(dead == NULL ? DEAD_QUEUE : QUEUE)};
+    struct queue_spec spec = {
+        .name = slice_from_text(dead == NULL ? DEAD_QUEUE : MOVE_QUEUE)};
     uint64_t batch;
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
     if (dead != NULL) {
@@ -175,7 +174,7 @@ operator_wake(struct sim *s, struct sim_client *c)
     struct sim_node *n = sim_leader(s);
     if (n != NULL && s->has_queue && s->now_us >= n->paused_until_us &&
         !replica_is_transferring(n->replica)) {
-        const struct queue *q = find(replica_state(n->replica), QUEUE);
+        const struct queue *q = find(replica_state(n->replica), MOVE_QUEUE);
         c->is_gone =
             s->now_us >= c->leave_us && q != NULL && q->fence.phase == FENCE_MOVED;
         if (q == NULL)
@@ -197,7 +196,7 @@ make_request(struct sim *s, struct sim_client *c)
                                        ? API_SEND
                                        : API_RECEIVE;
     struct api_request *request =
-        api_request_new(operation, c->conn->number, slice_from_text(QUEUE), 1);
+        api_request_new(operation, c->conn->number, slice_from_text(MOVE_QUEUE), 1);
     assert(request != NULL);
     c->pull.has_handle = false;
     if (operation == API_DELETE) {
@@ -261,7 +260,7 @@ move_finish(struct sim *s, const struct state *state)
     const struct move_world *w = s->move;
     if (w == NULL)
         return;
-    for (const char *const *name = (const char *[]){QUEUE, DEAD_QUEUE, NULL};
+    for (const char *const *name = (const char *[]){MOVE_QUEUE, DEAD_QUEUE, NULL};
          *name != NULL; name++) {
         const struct queue *q = find(state, *name);
         if (q == NULL || q->fence.phase != FENCE_MOVED || q->counts.messages > 0)
