@@ -206,6 +206,9 @@ __wrap_message_lease(struct state *s,
         check_retention(m, now_ms);
     else if (s->undo_log != NULL)
         topics_check_delivery(world, m);
-    dispatch_check_delivery(world, m);
+    /* On a follower, the lease of a durability-0 message is not a delivery. It repeats an
+     * earlier lease for a leadership transfer. */
+    if (s->undo_log != NULL || m->fields.durability > 0)
+        dispatch_check_delivery(world, m);
     __real_message_lease(s, m, lease, now_ms);
 }
