@@ -40,8 +40,8 @@ struct cluster;
  * link. */
 /* Set if the node was created to join a cluster and has no data yet. */
 #define CLUSTER_FEATURE_EMPTY                   1u
-/* Set if the node has only the data that `holdfastctl data init` created, or is blank
- * (raft/bootstrap.h). */
+/* Set if the node has only the data that `holdfastctl data init` created, or has neither a
+ * log nor a term yet (a blank node, see raft/bootstrap.h). */
 #define CLUSTER_FEATURE_NEW                     2u
 /* Encodes, as feature bits, the highest version of the log and snapshot format that the
  * node supports. */

@@ -19,8 +19,9 @@ enum rlog_bootstrap_state {
     RLOG_BOOTSTRAP_UNLISTED,
     /* A cluster exists, but the voters that have data are not a quorum. */
     RLOG_BOOTSTRAP_NO_QUORUM,
-    /* No initial member has a history. The node waits briefly for a connection from a
-     * member that was added later. */
+    /* No initial member reports that a cluster has run. Before this node creates a cluster,
+     * it waits briefly in case a member that is not among the initial members connects and
+     * reports an existing cluster. */
     RLOG_BOOTSTRAP_LISTENING,
     /* The caller must close the log, store the initial members as entry 1 in term 1, and
      * open the log again. */
@@ -30,8 +31,8 @@ enum rlog_bootstrap_state {
 struct rlog_bootstrap_status {
     enum rlog_bootstrap_state state;
     uint64_t peer; /* The member that the state refers to, or 0. */
-    /* The member list of the peer with the most recent log. These are the initial
-     * members if no peer has a history. */
+    /* The member list of the peer with the most recent log, or the initial members if no
+     * peer reports that a cluster has run. */
     struct rlog_members members;
 };
 

@@ -1,9 +1,11 @@
-/* Implements the rules FOUND and BLANK of docs/internals/raft.md.
+/* Decides whether a blank node, which has neither a log nor a term, creates a cluster or
+ * rejoins one (rules FOUND and BLANK in docs/internals/raft.md).
  *
- * A blank node sends its own history, which has the term 0, to each connected peer once
- * per heartbeat interval. A peer that is not blank replies with its history. The node
- * keeps the newest history of each peer, and only in memory, because the rules need
- * answers that were sent after this process started. */
+ * A node's history is its term, last entry and member list. Once per heartbeat interval, a
+ * blank node sends its own history, which has the term 0, to each connected peer. A peer
+ * that is not blank replies with its history. The blank node keeps the newest history of
+ * each peer. It keeps the histories only in memory, because the rules need answers that were
+ * sent after this process started. */
 #include "raft/bootstrap.h"
 
 #include "base/mem.h"
@@ -42,8 +44,8 @@ history_of(const struct rlog_bootstrap *b, uint64_t peer)
     return NULL;
 }
 
-/* Returns true if a history shows that a cluster has run. A node that has only created
- * entry 1 in term 1 has never voted and has never heard from a leader. */
+/* Returns true if a node's term and last index show that a cluster has run. A node that has
+ * only created entry 1 in term 1 has never voted and has never heard from a leader. */
 static bool
 has_run(const struct rlog_history *h)
 {
@@ -62,7 +64,8 @@ find_silent(const struct rlog *r, const struct rlog_members *members)
     return 0;
 }
 
-/* Applies the rule FOUND. No peer has reported that a cluster has run. */
+/* Decides whether this node may create a new cluster (rule FOUND in docs/internals/raft.md).
+ * Call it only if no peer has reported that a cluster has run. */
 static enum rlog_bootstrap_state
 decide_founding(const struct rlog *r, uint64_t *ret_peer)
 {
@@ -83,7 +86,9 @@ decide_founding(const struct rlog *r, uint64_t *ret_peer)
                                           : RLOG_BOOTSTRAP_FOUND;
 }
 
-/* Applies the rule BLANK. `members` comes from the most recent log among the answers. */
+/* Decides whether this node may rejoin an existing cluster (rule BLANK in
+ * docs/internals/raft.md). `members` is the member list of the peer with the most recent
+ * log. */
 static enum rlog_bootstrap_state
 decide_rejoining(const struct rlog *r,
                  const struct rlog_members *members,
@@ -101,10 +106,12 @@ decide_rejoining(const struct rlog *r,
                                                      : RLOG_BOOTSTRAP_NO_QUORUM;
 }
 
-/* Ends the blank state by storing a term. The node also stores a vote for itself,
- * because it may have voted in that term before it lost its disk. The Raft library has
- * no event for this change, but a follower that has handled no message holds no other
- * state that depends on its term. */
+/* Stores the cluster's term, after which the node is no longer blank. The node also stores a
+ * vote for itself, because it may have voted in that term before it lost its disk.
+ *
+ * The Raft library has no event for this change, so this function sets the library's fields
+ * directly. That is safe because the library has handled no message yet, so none of its
+ * other state depends on the term. */
 static void
 adopt_term(struct rlog *r, uint64_t term)
 {
@@ -132,7 +139,7 @@ decide(struct rlog *r)
     const struct rlog_history *best = NULL;
     uint64_t term = 0;
     if (s->state == RLOG_BOOTSTRAP_FOUND)
-        return; /* The caller may already be acting on this decision. */
+        return; /* The caller may already be creating the cluster. */
     for (int i = 0; i < RLOG_PEERS_MAX; i++) {
         const struct rlog_history *h = &b->answers[i].history;
         if (!has_run(h))
@@ -203,8 +210,9 @@ rlog_receive_history(struct rlog *r, uint64_t peer, struct slice body)
         r->bootstrap->answers[rlog_peer(r, peer) - r->peers] = (struct answer){peer, h};
         decide(r);
     } else if (h.term == 0 && !r->is_installing) {
-        /* While a snapshot is being installed, the last entry and the member list may
-         * belong to different logs. The peer will ask again. */
+        /* A blank peer has asked for this node's history. This node does not reply while it
+         * installs a snapshot, because its last entry and its member list may then belong to
+         * different logs. The peer will ask again. */
         send_history(r, peer);
     }
     return ST_OK;

@@ -31,8 +31,8 @@ enum rlog_frame_kind {
     /* A follower's reply to a snapshot offer or chunk. It reports how much the follower
      * has received, or ends the transfer. */
     RLOG_FRAME_SNAPSHOT_ACK = 9,
-    /* The sender's term, last entry and member list. A node without data sends its own to
-     * request those of its peers (raft/bootstrap.h). */
+    /* The sender's term, last entry and member list. A node without data sends this frame to
+     * ask a peer for the same information (raft/bootstrap.h). */
     RLOG_FRAME_HISTORY = 10,
 };
 

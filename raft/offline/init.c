@@ -314,8 +314,9 @@ disk_init_blank(const char *dir,
     return create_directory(dir, meta, cluster_id, NULL, ret_error);
 }
 
-/* Takes the lock of a data directory and marks the directory as having no data, provided
- * that it is blank. */
+/* Locks the data directory of a blank node (raft/bootstrap.h) and marks the directory as
+ * uninitialized, so that it can be initialized again. Returns ST_EXISTS if the node is not
+ * blank. */
 static enum status
 discard_blank(struct disk *d, struct disk_error *e)
 {

@@ -30,9 +30,10 @@ enum status disk_init_blank(const char *dir,
                             const uint8_t cluster_id[DISK_CLUSTER_ID_BYTES],
                             struct disk_error *ret_error) MUST_USE;
 
-/* Works like disk_init(), but replaces the closed data directory of a blank node. A crash
- * leaves a directory that is blank, has no data or is complete. Returns ST_EXISTS if the
- * directory is in use or is not blank. */
+/* Works like disk_init(), but replaces the data directory of a blank node
+ * (raft/bootstrap.h). The directory must not be open. After a crash, the directory is
+ * unchanged, marked as uninitialized, or fully initialized. Returns ST_EXISTS if the
+ * directory is in use or the node is not blank. */
 enum status disk_init_from_blank(const char *dir,
                                  uint64_t node_id,
                                  const uint8_t cluster_id[DISK_CLUSTER_ID_BYTES],

@@ -1,8 +1,11 @@
-/* Writes the import stream in this order: the header, the messages or the archive, the
- * deduplication ids and producers, and finally the references to other queues and topics.
+/* Writes the import stream (queue/import.h) in this order: the header, the messages or the
+ * archive, the deduplication ids and producers, and finally the references to other queues
+ * and topics.
  *
- * The resident messages and each backlog segment are sorted sequences, which a tree merges. The
- * tree has only the sort key and the file offset of each segment's next message. */
+ * Messages are written in delivery order by merging sorted sequences. The resident
+ * (in-memory) messages are one sequence, and each backlog segment of paged-out messages is
+ * another. For the merge, a tree stores only the sort key and the file offset of each
+ * segment's next message. */
 #include "backup/export.h"
 
 #include "backup/load.h"
@@ -115,8 +118,8 @@ read_message(struct exporter *e, enum store_kind kind, uint64_t offset)
     return true;
 }
 
-/* Returns the name in the stream of the queue with this number, or an empty slice if the backup
- * has no such queue. */
+/* Returns the name that the import stream uses for the queue with this number, or an empty
+ * slice if the backup has no such queue. */
 static struct slice
 name_of(const struct exporter *e, uint64_t number)
 {
@@ -182,8 +185,9 @@ put_stored(struct exporter *e, uint8_t index, uint64_t segment, uint32_t source_
     put_frame(e, &frame);
 }
 
-/* Writes a resident message. An in-flight message waits again at its former position, and a
- * message with a corrupt body becomes a dead letter. */
+/* Writes a resident (not paged-out) message. An in-flight message is written as a waiting
+ * message at its former position, and a message with a corrupt body is written as a dead
+ * letter. */
 static void
 put_resident(struct exporter *e, uint8_t index, const struct message *original)
 {
@@ -214,8 +218,8 @@ read_stored(struct exporter *e,
             fail_read(e, c->offset));
 }
 
-/* Advances the cursor past the messages that have left its segment. If a message remains, inserts
- * the cursor into `cursors`. */
+/* Advances the cursor past the messages that are still in the segment's file but are no
+ * longer part of the backlog. If a message remains, inserts the cursor into `cursors`. */
 static void
 schedule(struct exporter *e, struct tree *cursors, struct segment_cursor *c)
 {
@@ -269,8 +273,9 @@ sort_residents(const struct queue *q)
     return all;
 }
 
-/* The segments of dead letters are not sorted. That does not disturb the merge of the other
- * messages, and dead letters have no delivery order. */
+/* Writes all messages of e->queues[index] by merging its resident messages with its backlog
+ * segments. Segments that contain dead letters are not sorted. That is harmless, because
+ * dead letters have no delivery order and do not affect the order of the other messages. */
 static void
 put_messages(struct exporter *e, uint8_t index)
 {
@@ -318,7 +323,8 @@ put_position(struct exporter *e, uint64_t sequence, uint64_t last_ms, uint64_t s
                      .position = {sequence, last_ms, min_u64(since_ms, last_ms + 1)}});
 }
 
-/* Each segment gets a position frame, because sequence numbers can be missing between segments. */
+/* Writes the topic's archive. An IMPORT_POSITION frame precedes each segment and gives the
+ * segment's first sequence number, because the numbers can have gaps between segments. */
 static void
 put_archive(struct exporter *e)
 {
@@ -371,9 +377,11 @@ put_producers(struct exporter *e)
     }
 }
 
-/* Returns the acceptance time from which the subscription has not yet received its topic's
- * messages. Cursors are not valid in another archive, so the stream uses this time instead. If
- * the backup lacks the subscription's next message, the result is the start of its segment. */
+/* Returns the time from which the subscription still needs its topic's messages, measured by
+ * when the topic accepted them. The import stream uses this time instead of the
+ * subscription's archive cursor, which would not be valid in another archive. If the backup
+ * lacks the subscription's next message, returns the start time of the segment that
+ * contained that message. */
 static uint64_t
 needed_from_ms(struct exporter *e, const struct subscription *sub)
 {
@@ -396,8 +404,11 @@ needed_from_ms(struct exporter *e, const struct subscription *sub)
     return max_u64(from_ms, position->from_ms);
 }
 
-/* The queues of a topic have already received its messages, so they start at the end of the
- * archive. The exception is a subscription that was behind a topic that keeps its name. */
+/* Writes a subscription. If a queue is exported, its subscription catches up from the
+ * topic's archive after the import. If a topic is exported, the subscribed queues have
+ * already received its messages, so their subscriptions start at the end of the archive. The
+ * exception is a subscription that had fallen behind, which catches up unless the topic is
+ * renamed. */
 static void
 put_binding(struct exporter *e, const struct subscription *sub)
 {
@@ -454,7 +465,9 @@ describe(const struct exporter *e, uint8_t index, struct import_queue *out)
         out->messages += q->topic->segments[i].count;
 }
 
-/* The source includes the program's version, because another version may write other frames. */
+/* Writes the header frame. header.source identifies the stream, so that an interrupted
+ * import can continue. It includes this program's version, because another version may
+ * convert the same backup to different frames. */
 static void
 put_header(struct exporter *e)
 {

@@ -83,8 +83,9 @@ api_target(const struct broker *b, const struct api_request *request)
     return q;
 }
 
-/* Returns true if q is fenced, or if the request names a fenced queue as its dead-letter queue or as
- * the target of a task. A request for a list names no queue. */
+/* Returns true if q is fenced (closed to clients during a move or import), or if the request
+ * names a fenced queue as its dead-letter queue or as the target of a task. Always returns
+ * false for a request that lists queues or topics. */
 static bool
 is_fenced(const struct broker *b,
           const struct queue *q,

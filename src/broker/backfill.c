@@ -388,7 +388,8 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
     if (!step->is_dry) {
         if (!has_capacity(step->capacity))
             return false;
-        /* An imported archive can repeat an id, but one record must not add an id twice. */
+        /* One record must not add a message id twice, but an imported archive can repeat an
+         * id. The record therefore ends where the ids stop increasing. */
         if (step->count > 0 && uuid_compare(&publish->id, &step->last_id) <= 0)
             return false;
         step->last_id = publish->id;

@@ -1,4 +1,6 @@
-/* Plans the moves of queues, changes their fences and settles fenced queues. */
+/* Implements broker/fence.h. It determines which queues must move to another cluster
+ * together and changes the phase of their move. It also ends the sessions of fenced queues
+ * and writes their durability-0 messages to the log. */
 #include "broker/fence.h"
 
 #include "base/mem.h"
@@ -22,7 +24,8 @@
 #define POSTPONE_MS       1000
 #define STEP_BYTES        (1u << 20) /* The messages that one fence_step() logs. */
 #define STEP_RETRY_MS     10
-/* An upper bound on the records and audit events that replace one member with a placeholder. */
+/* An upper bound on the size of the records and audit events that replace one moved queue or
+ * topic with an empty placeholder. */
 #define REPLACEMENT_BYTES 6144
 
 _Static_assert((uint64_t)FENCE_GROUP_MAX *REPLACEMENT_BYTES <=
@@ -40,7 +43,8 @@ is_member(const struct fence_group *group, const struct queue *q)
     return false;
 }
 
-/* Adds q to the group unless it is NULL or a member. Returns false if the group is full. */
+/* Adds q to the group, unless q is NULL or already in the group. Returns false if the group
+ * is full. */
 static bool
 add_member(struct fence_group *group, struct queue *q)
 {
@@ -191,7 +195,8 @@ evict(struct broker *b, struct leader_queue *lq)
     fence_schedule(b, lq);
 }
 
-/* Recomputes the deadlines that the fence has changed. */
+/* Restarts the idle time of a queue whose fence was lifted, and reschedules its lease and
+ * session timers. */
 static void
 reopen(struct broker *b, struct leader_queue *lq)
 {
@@ -222,8 +227,9 @@ broker_set_fence(struct broker *b,
     }
 }
 
-/* The placeholder has the default settings, because it needs no others. It also has no passwords,
- * because a login is rejected before its password is checked. */
+/* Creates the empty queue or topic that reserves the name of one that has moved. This
+ * placeholder has the default settings. It needs no passwords, because a login to a fenced
+ * queue is rejected before the password is checked. */
 static void
 create_placeholder(struct broker *b, const char *name, const struct queue_fence *fence)
 {
@@ -248,8 +254,9 @@ broker_finish_move(struct broker *b, const struct fence_group *group)
     for (uint32_t i = 0; i < group->count; i++)
         memcpy(names[i], group->members[i]->name, sizeof *names);
     batch_pin(b);
-    /* Deleting a dedicated queue also deletes its NAME.dlq, which cannot be deleted by itself. The
-     * deletion of NAME.dlq therefore fails, either before or after that of its dedicated queue. */
+    /* Errors are ignored, because the call always fails for the NAME.dlq of a dedicated
+     * queue (queue/subscription.h). NAME.dlq is deleted together with its dedicated queue
+     * instead. */
     for (uint32_t i = 0; i < group->count; i++) {
         uint64_t batch;
         (void)!broker_delete_queue(b, slice_from_text(names[i]), &batch);

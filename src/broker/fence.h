@@ -81,12 +81,13 @@ enum status broker_finish_move(struct broker *b,
 
 /* Returns true if the queue or topic with this stored name exists and is fenced. */
 bool fence_blocks_name(const struct state *s, struct slice name);
-/* Schedules fence_step() if the queue's fence has closed and the queue is not yet settled. */
+/* Schedules fence_step() if the queue's fence has closed and fence_is_settled() is still
+ * false. */
 void fence_schedule(struct broker *b, struct leader_queue *lq);
 /* Writes some of the queue's durability-0 messages to the log when TIMER_FENCE fires. */
 void fence_step(struct broker *b, struct leader_queue *lq);
-/* If the due timer would change the messages or producers of a fenced queue, sets the timer again
- * and returns true. */
+/* Postpones a timer that is due, if its handler would change the messages or producers of a
+ * fenced queue. Returns true if the timer was postponed. */
 bool fence_postpones(struct broker *b, struct timer *timer);
 
 #endif

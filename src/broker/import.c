@@ -28,7 +28,8 @@
  * is the first. */
 #define ENTRY_TARGET_BYTES (1u << 20)
 #define WRITE_FRAMES_MAX   8192
-/* A binding counts as this many frames, because its filter must be compiled. */
+/* An IMPORT_BINDING frame counts as this many frames towards WRITE_FRAMES_MAX, because the
+ * subscription's filter must be compiled. */
 #define BINDING_WEIGHT     256
 /* The limit on the incomplete frames of all imports together. */
 #define PENDING_MAX_BYTES  (32u << 20)
@@ -42,7 +43,8 @@ struct import {
     struct broker *b;
     /* The imported queue or topic, and the NAME.dlq of a dedicated queue or NULL. */
     struct queue *queues[2];
-    /* Copies of the queues' import tasks. Only the first has a cursor. */
+    /* Copies of the import tasks of `queues`. Only tasks[0] records the offset in the
+     * stream. */
     struct queue_task tasks[2];
     struct import_progress *progress;
     bool has_new_producers;
@@ -87,7 +89,8 @@ find_import(struct import *x, const struct uuid *id)
     return false;
 }
 
-/* Applies a record and adds it to the open batch, which must be pinned. */
+/* Applies a record and adds it to the open batch. The caller must have called batch_pin(),
+ * which keeps the records in one log entry. */
 static void
 propose(struct broker *b, const struct record *record)
 {
@@ -170,9 +173,10 @@ check_header(const struct broker *b, const struct import_header *header)
                                                                      : 0;
 }
 
-/* Returns the dead-letter-queue setting for a new queue. If the named queue is missing, the
- * setting looks like that of a queue whose dead-letter queue was deleted. A later import of the
- * dead-letter queue then repairs it. */
+/* Returns the value of the dead-letter-queue setting for an imported queue. If the stream
+ * names a dead-letter queue that is missing or unusable, returns IMPORT_MISSING_QUEUE, which
+ * behaves like the number of a deleted queue. If the dead-letter queue is imported later,
+ * add_dead_source() corrects the setting. */
 static uint64_t
 resolve_dead_letter_queue(const struct import *x, const struct import_queue *from)
 {
@@ -192,8 +196,9 @@ resolve_dead_letter_queue(const struct import *x, const struct import_queue *fro
     return IMPORT_MISSING_QUEUE;
 }
 
-/* Creates a queue with its credentials. If a role has previous credentials, the queue starts with
- * those, and a second record replaces them. */
+/* Creates a queue with its credentials. If a role's previous credentials are still valid
+ * after a password change, the queue is created with the previous credentials, and a
+ * LOGIN_SET record then repeats the change. */
 static struct queue *
 create_queue(struct import *x,
              const struct import_queue *from,
@@ -378,7 +383,7 @@ add_published(struct import *x, const struct record_published *published)
         return FAILURE_IMPORT_DATA;
     if (is_in_future(x->b, published->received_ms))
         return FAILURE_IMPORT_TIME;
-    /* An expired deduplication id would only use memory. */
+    /* Skip an expired deduplication id, which would only use memory. */
     if (published->seq == 0 &&
         published->received_ms + 1000 * q->settings[SETTING_DEDUP_WINDOW_SECS] <=
             x->b->clock.time_ms)
@@ -462,8 +467,9 @@ add_binding(struct import *x, const struct import_frame *frame)
     return 0;
 }
 
-/* Makes the imported queue the dead-letter queue of the named queue, if the dead-letter queue
- * that the named queue refers to no longer exists. */
+/* Handles an IMPORT_DEAD_SOURCE frame, which says that the queue `name` used to send its
+ * dead letters to the imported queue. Restores that setting, but only if the queue `name`
+ * currently refers to a dead-letter queue that does not exist. */
 static unsigned
 add_dead_source(struct import *x, struct slice name)
 {
@@ -549,8 +555,9 @@ write_entry(struct import *x, struct slice bytes)
     return code;
 }
 
-/* Discards the incomplete frames of all other imports if the imports together use too much memory.
- * That happens when imports are abandoned. An import that continues sends its frame again. */
+/* Limits the memory for partly received frames, which abandoned imports leave behind. If the
+ * total exceeds PENDING_MAX_BYTES, discards the partial frames of all queues except
+ * `writing`. The client of an import that is still active then sends its frame again. */
 static void
 limit_pending(struct broker *b, const struct queue *writing)
 {

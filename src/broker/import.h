@@ -32,8 +32,8 @@ struct import_progress {
     /* The cursor, in bytes after the header frame. The client must retain the stream from this
      * offset on, because a new leader continues there. */
     uint64_t offset;
-    /* The offset at which the next write must start. It is above `offset` while the leader has
-     * the beginning of a frame that needs several writes. */
+    /* The offset at which the next write must start. It is greater than `offset` while the
+     * leader has received only the first part of a frame. */
     uint64_t next_offset;
     /* The error code of the limit that has stopped the write early, or 0. The client should
      * retry after a pause. */

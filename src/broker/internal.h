@@ -119,8 +119,8 @@ struct leader_queue {
     struct uuid dead_seen;
     /* The last message id that the scan for expired TTLs has examined. */
     struct uuid ttl_seen;
-    /* The last message id that fence_step() has examined, and the batch with its last
-     * record. */
+    /* The last message id that fence_step() has examined, and the number of the batch that
+     * contains the last record that fence_step() proposed. */
     struct uuid fence_seen;
     uint64_t fence_batch;
     /* The id of the last message that a receive with API_BROWSES examined. The next
@@ -139,7 +139,8 @@ struct leader_queue {
     struct timer timers[LEADER_QUEUE_TIMERS];
     /* The runner of each kind of task, or NULL if no task of that kind is running. */
     struct task_runner *task_runners[TASK_KINDS];
-    /* The received beginning of the next frame of an import (broker/import.h). */
+    /* During an import (broker/import.h), the bytes of a frame that has not yet arrived
+     * completely. */
     struct bytes import_pending;
     /* The state of the queue's subscriptions that are catching up (broker/backfill.h). */
     struct list catch_ups;

@@ -23,8 +23,9 @@
 #include <assert.h>
 #include <string.h>
 
-/* Rejects a login to a fenced queue. A client of the base protocol may give up after a failed login,
- * so its connection is closed without a reply, as at the limit max-tasks. */
+/* Rejects a login to a fenced queue (broker/fence.h). A client without Holdfast's protocol
+ * extensions may stop reconnecting after a failed login. Its connection is therefore closed
+ * without a reply, which also happens when a queue is at its max-tasks limit. */
 static void
 refuse_fenced(struct broker *b, struct request *r)
 {

@@ -23,7 +23,7 @@ enum timer_kind {
     TIMER_REVOKE,         /* Queue: the search for revoked leases goes on. */
     TIMER_LIFETIME,       /* Queue with a reserved name: its lifetime is checked. */
     TIMER_SEARCH,         /* Queue: the searches of selective consumers go on. */
-    TIMER_FENCE,          /* Fenced queue: more durability-0 messages are logged. */
+    TIMER_FENCE,          /* Fenced queue: fence_step() is due. */
     TIMER_PUSH,           /* Client: live statistics are due. */
     TIMER_BROWSER,        /* Client: the next step of its browser is due. */
     TIMER_SECRET,         /* Broker: the previous secret of an access key expires. */

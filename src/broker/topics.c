@@ -264,7 +264,9 @@ topics_import_binding(struct broker *b,
         .cursor = is_behind ? topic_seek(t, from_ms) : t->end,
         .from_ms = is_behind ? from_ms : 0,
     };
-    /* SNS clients refer to a subscription by its id, which contains the slot. */
+    /* SNS clients refer to a subscription by its id, so keep the exported id if possible.
+     * The id contains the subscription's slot number in the topic, so that slot must be
+     * free. */
     bool is_slot_free = true;
     for (uint32_t i = 0; i < t->subscription_count; i++)
         is_slot_free = is_slot_free && t->subscriptions[i]->fields.slot != from->slot;

@@ -65,15 +65,15 @@ unsigned broker_create_subscription(struct broker *b,
 
 /* --- Private to src/broker --- */
 
-/* Checks that `count` more queues are allowed and that spec is valid. Has the errors of
- * broker_create_topic(). */
+/* Checks that `count` more queues are allowed and that spec is valid. Returns 0 or one of
+ * the errors of broker_create_topic(). */
 unsigned topics_check_queue(const struct broker *b,
                             const struct queue_spec *spec,
                             uint32_t count) MUST_USE;
 
-/* Creates a subscription to `topic`, which may be NULL, from the valid fields of an
- * IMPORT_BINDING frame (queue/import.h). The batch must be pinned. Has the errors of
- * broker_bind(). */
+/* Creates a subscription to `topic`, which may be NULL, from the validated fields of an
+ * IMPORT_BINDING frame (queue/import.h). The caller must have called batch_pin(). Returns
+ * the same errors as broker_bind(). */
 unsigned topics_import_binding(struct broker *b,
                                const struct queue *topic,
                                const struct subscription_fields *from) MUST_USE;

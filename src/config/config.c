@@ -36,7 +36,8 @@ enum key_type {
     KEY_QUEUE,      /* A queue name, or empty. */
     KEY_SECRET,     /* Text that no message may show. */
     KEY_ACCESS_KEY, /* A secret of the form ID:SECRET. */
-    /* The path of a file that contains the value for the preceding row of KEYS. */
+    /* The path of a file that contains a secret. The secret is the value of the key in the
+     * preceding row of KEYS. */
     KEY_SECRET_FILE,
     KEY_NUMBER,
     KEY_SWITCH,
@@ -609,8 +610,9 @@ config_new(const char *name)
     return c;
 }
 
-/* Completes the configuration if reading its sources returned ST_OK in st. Frees the
- * configuration on any failure. */
+/* Checks and completes the configuration after its sources were read. `st` is the result of
+ * reading them, and is returned unchanged if it is an error. Frees the configuration on any
+ * failure. */
 static enum status
 finish(struct reading *r,
        enum status st,

@@ -125,9 +125,9 @@ struct config_value {
     const char *value;
 };
 
-/* Works like config_read(), but takes the given values instead of a file, and gives them
- * precedence over the environment. Their secrets may be short or placeholders, because
- * `holdfastd --dev` accepts any access key. Messages begin with `name`. */
+/* Works like config_read(), but reads `values` instead of a file, and gives them precedence
+ * over the environment. A secret in `values` may be short or look like an example, because
+ * `holdfastd --dev` accepts any access key. Error messages begin with `name`. */
 enum status config_build(const char *name,
                          const struct config_value *values,
                          size_t count,

@@ -9,7 +9,8 @@
 #include <stdio.h>
 
 #define LOG_INTERVAL_MS 10000
-/* The peers need this long to connect, so an earlier wait is not worth a warning. */
+/* The delay before a node without data first logs why it is not ready. Its peers can need
+ * this long to connect. */
 #define FIRST_LOG_MS    1500
 
 void

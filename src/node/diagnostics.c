@@ -187,7 +187,8 @@ sample_peer(struct node *n,
     while (p < log->peers + log->peer_count && p->id != f->id)
         p++;
     f->is_connected = p < log->peers + log->peer_count && p->is_connected;
-    /* A node with an empty log lists no peers in its status. */
+    /* While this node's log is empty, the Raft status lists no peers, so check the peer link
+     * directly. */
     if (log->last_index == 0 && cluster_peer(n->cluster, f->id, &link) == ST_OK)
         f->is_connected = link.is_connected;
     f->role = f->is_connected ? "unknown" : "unreachable";

@@ -55,9 +55,9 @@ log_members(const struct rlog_members *m)
               log_quote(text));
 }
 
-/* Warns if the cluster has a member that initial-cluster does not list. If only that
- * member kept its data, the listed nodes would not ask it before they create a new
- * cluster (rule FOUND in docs/internals/raft.md). */
+/* Warns if the cluster has a member that initial-cluster does not list. If all listed nodes
+ * lost their data, they would create a second cluster without asking that member (rule FOUND
+ * in docs/internals/raft.md). */
 static void
 warn_if_unlisted(const struct node *n, const struct rlog_members *m)
 {
@@ -190,8 +190,9 @@ void
 node_on_peer_hello(struct node *n, uint64_t peer)
 {
     struct cluster_peer_info info;
-    /* With auto-init, the node asked all members before it initialized its directory, so
-     * it is known to have lost nothing. */
+    /* A newly initialized node whose peer already has data may be a voter that lost its
+     * disk. With auto-init that is impossible, because the node asked all members before it
+     * initialized its directory. */
     if (n->config->is_auto_init || cluster_peer(n->cluster, peer, &info) != ST_OK ||
         (info.features & (CLUSTER_FEATURE_NEW | CLUSTER_FEATURE_EMPTY)) != 0 ||
         !rlog_mark_empty(replica_rlog(n->replica)))

@@ -44,7 +44,8 @@ struct bootstrap {
     bool is_incomplete; /* True until the node has all of the cluster's data. */
     bool was_blank;     /* True if the node was blank in the previous iteration. */
     bool must_found;    /* True if the node has stopped in order to create a cluster. */
-    /* The applied index at which the node had caught up with the log, or 0. */
+    /* The applied index when the node first caught up with the leader's log, or 0 before
+     * that. */
     uint64_t caught_up_index;
     enum node_wait logged_wait; /* The reason that was logged last. */
     uint64_t log_at_ms;         /* When to log again why the node is waiting. */

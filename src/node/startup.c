@@ -99,8 +99,9 @@ node_create_initial_key(struct node *n)
     struct record_access key = {
         .rules = slice_from_text("*:publish,consume,inspect,manage,admin")};
     uint64_t batch = 0;
-    /* Key numbers are never reused, so next_key also shows that a deleted key once existed.
-     * If the record is lost in a failover, next_key reverts and the next leader retries. */
+    /* Access key numbers are never reused, so next_key equals KEY_FIRST only if the cluster
+     * has never had a key. If a failover loses the record that creates the key, next_key
+     * reverts and the next leader retries. */
     if (n->config->initial_admin_key == NULL || n->backup_id != 0 ||
         replica_state(n->replica)->next_key != KEY_FIRST || !broker_is_leading(b) ||
         !replica_accepts_requests(n->replica) ||

@@ -423,8 +423,8 @@ log_trial_run(struct log_trial *trial,
     /* Each iteration skips one more record, so the size of the log bounds this loop. */
     while (st == ST_OK && (st = try_remaining(&a)) == ST_OK && !a.report->is_finished)
         st = skip_failed(&a);
-    /* The last child marked records as skipped and wrote error texts only in its own memory, so apply the
-     * same entries again in the parent. */
+    /* The last child process skipped records and wrote error texts only in its own memory.
+     * The parent applies the same entries again to get those results. */
     if (st == ST_OK && a.report->has_failures)
         st = apply_through(&a, disk_entries_info(entries)->last_index);
     if (trial->failure_count > 0)

@@ -15,7 +15,8 @@
 #include <assert.h>
 
 #define SOURCE_MAX_BYTES 256
-/* An exclusive limit for imported counters. It leaves them space to grow. */
+/* Imported counters must be below this limit, so that they can keep growing without reaching
+ * RECORD_NUMBER_LIMIT. */
 #define COUNTER_LIMIT    (RECORD_NUMBER_LIMIT / 4)
 
 /* --- Fields that frames and records share --- */
@@ -124,7 +125,8 @@ settings_are_valid(const uint64_t *settings)
 {
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
         const struct setting_info *info = setting_info(id);
-        /* The configuration file can lower a setting of the base protocol to 1. */
+        /* Accept values down to 1 for the settings of the base WebSocket protocol, because
+         * the configuration file can set them below their usual minimum. */
         uint64_t min = id < SETTING_BASE_COUNT && info->min > 1 ? 1 : info->min;
         if (settings[id] < min || settings[id] > setting_hard_max(id))
             return false;
@@ -224,7 +226,8 @@ import_frame_put(struct bytes *out, const struct import_frame *frame)
     end_frame(out, start);
 }
 
-/* A body may be corrupt only if the message is a dead letter for that reason. */
+/* Decodes an IMPORT_MESSAGE frame, and returns false if it is invalid. A corrupt body is
+ * accepted only if the message was dead-lettered as corrupt (DEAD_DAMAGED). */
 static bool
 get_message(struct reader *r, struct import_frame *frame)
 {

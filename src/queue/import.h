@@ -25,15 +25,15 @@ enum import_frame_type {
     IMPORT_PUBLISHED = 4,
     IMPORT_POSITION = 5, /* The topic's next sequence number and its times. */
     IMPORT_ARCHIVED = 6, /* The next message in the topic's archive. */
-    IMPORT_BINDING =
-        7, /* A subscription that has the queue or topic as one of its ends. */
+    IMPORT_BINDING = 7,  /* A subscription of the queue, or one to the topic. */
     /* Names a queue that sent its dead letters to the imported queue. */
     IMPORT_DEAD_SOURCE = 8,
 };
 
 /* The definition of an imported queue or topic. The slices are borrowed. */
 struct import_queue {
-    /* create.logins has the current credentials. The dead-letter-queue setting is ignored. */
+    /* create.logins has the current credentials. The dead-letter-queue setting in `create`
+     * is ignored, because dead_letter_queue replaces it. */
     struct record_queue_create create;
     struct previous_login previous_logins[ROLE_COUNT];
     struct slice dead_letter_queue; /* The name of that queue, or empty. */
@@ -45,7 +45,8 @@ struct import_queue {
 
 struct import_header {
     uint32_t format_version; /* The format version of the exported state. */
-    /* Identifies the exported state. Streams with equal headers must be entirely equal. */
+    /* Identifies the exported state. Two streams with the same header must be identical byte
+     * for byte. */
     struct slice source;
     /* 2 for a dedicated queue (queue/subscription.h), whose NAME.dlq is then the second element
      * of `queues`. Otherwise 1. */
@@ -64,15 +65,15 @@ struct import_frame {
             uint8_t
                 queue; /* The index of the message's queue in import_header.queues. */
             uint64_t
-                segment; /* The segment id that the stored message's checksum covers. */
+                segment; /* The segment id that is part of the checksum of `stored`. */
             struct stored_message stored; /* Encoding uses only stored.encoded. */
         } message;
         struct record_producer producer;
         struct record_published published;
         struct record_topic_position position;
         struct record_publish archived; /* Encoding uses only archived.encoded. */
-        /* The position's cursor is ignored. If position.from_ms is not 0, the subscription still
-         * needs the topic's messages from that time on. */
+        /* binding.position.cursor is ignored. If binding.position.from_ms is not 0, the
+         * subscription still needs the topic's messages from that time on. */
         struct subscription_fields binding;
     };
 };
@@ -102,8 +103,8 @@ enum status import_frame_next(struct slice *bytes,
 struct message *
 import_message(struct state *s, struct queue *q, const struct record_import *fields);
 
-/* Applies an IMPORT_PUBLISHED record. If the record has a deduplication id, no other
- * deduplication id of q may belong to the same message id. */
+/* Applies an IMPORT_PUBLISHED record. If the record has a deduplication id, q must not
+ * already have a deduplication id for the message fields->id. */
 void import_published(struct state *s,
                       struct queue *q,
                       const struct record_published *fields);
@@ -117,7 +118,8 @@ void import_record_put(struct bytes *out, const struct record *record);
  * truncated. */
 void import_record_get(struct reader *r, struct record *record);
 
-/* Returns true if the fields of such a record are within their ranges. */
+/* Returns true if the fields of an IMPORT_MESSAGE, IMPORT_PUBLISHED or TOPIC_POSITION record
+ * are within their ranges. */
 bool import_record_is_valid(const struct record *record);
 
 #endif

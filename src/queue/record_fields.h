@@ -92,7 +92,7 @@ enum record_type {
     /* Adds an imported deduplication id, or a publish of an imported producer. */
     RECORD_IMPORT_PUBLISHED = 70,
     RECORD_TOPIC_POSITION = 71, /* Sets the sequence number of an imported topic. */
-    RECORD_QUEUE_FENCE = 75, /* Replaces a queue's fence (queue/fence.h). */
+    RECORD_QUEUE_FENCE = 75,    /* Replaces a queue's fence (queue/fence.h). */
     RECORD_TYPE_COUNT
 };
 
@@ -123,10 +123,10 @@ struct record_producer {
 
 /* The fields of IMPORT_MESSAGE (queue/import.h). */
 struct record_import {
-    /* The next two fields replace those of the stored message. */
+    /* `order` and `source_queue` override the values that are encoded in `stored`. */
     uint64_t order;
     uint32_t source_queue;
-    uint64_t segment;    /* The segment id that the stored message's checksum covers. */
+    uint64_t segment;    /* The segment id that is part of the checksum of `stored`. */
     struct slice stored; /* One stored message (queue/stored_message.h). */
 };
 
@@ -135,7 +135,7 @@ struct record_published {
     struct uuid id; /* The id of the published message. */
     uint64_t received_ms;
     uint64_t producer;  /* The number of the producer (queue/producer.h). */
-    uint64_t seq;       /* The sequence number of the publish in its producer, or 0. */
+    uint64_t seq;       /* The producer's sequence number for the publish, or 0. */
     struct slice dedup; /* The deduplication id, or empty. */
 };
 

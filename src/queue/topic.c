@@ -250,7 +250,8 @@ topic_set_position(struct state *s,
 {
     assert(topic_position_fits(t, position) && "the record moves a topic backwards");
     (void)undo_topic(s, t);
-    /* If the start of the imported archive was already trimmed, since_ms must not claim it. */
+    /* since_ms is the time from which the archive is complete. It must not move back if this
+     * cluster has already trimmed the start of the imported archive. */
     bool is_trimmed = topic_seek(t, 0).position > 0;
     t->since_ms = min_u64(max_u64(position->since_ms, is_trimmed ? t->since_ms : 0),
                           position->last_ms + 1);

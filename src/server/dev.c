@@ -19,7 +19,8 @@
 #define BASE_PORT_DEFAULT 9443
 #define BASE_PORT_MAX     (UINT16_MAX - 80)
 #define READY_POLL_MS     2
-/* The exit codes that a shell uses for the same conditions. */
+/* The exit codes for a command that cannot be run or that a signal ends. They are the same
+ * as in a shell. */
 #define EXIT_NOT_RUN      127
 #define EXIT_SIGNAL_BASE  128
 

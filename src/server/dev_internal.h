@@ -8,7 +8,7 @@
 #include <limits.h>
 
 #define DEV_HOST_BYTES 256
-/* Enough for the directory followed by the name of any file in it. */
+/* The buffer size for the path of any file in the directory of --dev. */
 #define DEV_PATH_BYTES (PATH_MAX + 32)
 
 enum dev_port_id {

@@ -26,7 +26,8 @@
 #define MARKER     "holdfast-dev"
 #define VALUES_MAX 32
 
-/* The offsets are those of deploy/local-cluster, so the same client configuration fits both. */
+/* The listeners and their offsets from the base port. deploy/local-cluster uses the same
+ * offsets, so one client configuration works with both. */
 const struct dev_port_info DEV_PORTS[DEV_PORT_COUNT] = {
     [DEV_WEBSOCKET] = {"websocket", "websocket-listen", 0, "wss", "WebSocket"},
     [DEV_SQS] = {"sqs", "sqs-listen", 60, "http", "SQS, SNS and SMQ"},

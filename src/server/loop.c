@@ -230,7 +230,7 @@ node_run(struct node *n)
     (void)uv_prepare_start(&n->prepare, tick_cb);
     (void)uv_timer_start(&n->timer, timer_cb, 0, 0);
     (void)uv_run(&n->loop, UV_RUN_DEFAULT);
-    /* A signal takes precedence over creating a cluster. */
+    /* Do not create a new cluster if a stop signal or a fatal error has also occurred. */
     n->bootstrap.must_found &= !n->is_failed && n->stop_until_ms == 0;
     if (n->bootstrap.must_found)
         return 0;

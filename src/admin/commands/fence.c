@@ -23,8 +23,9 @@ put_id(struct json_writer *w, const char *name, const struct uuid *id)
     json_put_string(w, name, text);
 }
 
-/* Lists the access keys that may publish to or consume from a member. Keys that administer the whole
- * cluster are omitted, because each cluster has its own. */
+/* Lists the access keys that may publish to or consume from any queue or topic in the group.
+ * Keys that administer the whole cluster are omitted, because the target cluster has its own
+ * administrator keys. */
 static void
 put_keys(struct json_writer *w, const struct state *s, const struct fence_group *group)
 {
@@ -71,8 +72,8 @@ put_members(struct json_writer *w,
     json_put_bool(w, "settled", is_settled);
 }
 
-/* Replies with the current state of the move of q. q is NULL if it does not exist, and the group is
- * then empty. */
+/* Replies with the current state of q's move to another cluster. If the queue does not
+ * exist, q is NULL and the group is empty. */
 static void
 reply(struct command *command,
       const struct queue *q,
@@ -149,8 +150,8 @@ describe_obstacle(struct bytes *out, struct fence_obstacle obstacle)
             other);
 }
 
-/* Stores the group of q. If the group cannot move, sends an error reply, frees the command and returns
- * false. */
+/* Fills ret_group with q and the queues that must move together with q. If they cannot move,
+ * sends an error reply, frees the command and returns false. */
 static bool
 plan(struct command *command, const struct queue *q, struct fence_group *ret_group)
 {
@@ -175,8 +176,9 @@ may_advance(enum fence_phase from, enum fence_phase to, bool is_forced)
     return to == from + 1;
 }
 
-/* Returns true if the queues that q would take along now are the members of its move. Settings and
- * subscriptions can change while the queues are draining. */
+/* Returns true if `planned`, the group that must move with q now, has as many members as
+ * when the move began. The group can change, because settings and subscriptions can change
+ * while the queues are draining. */
 static bool
 is_unchanged(const struct state *s,
              const struct queue *q,

@@ -6,7 +6,8 @@
 #include "admin/commands/table.h"
 #include "base/text.h"
 
-/* Sends the progress, or the error `code` if that is not 0. Frees the notes. */
+/* Replies with the import's progress, or with the error `code` if that is not 0. Frees
+ * p->notes. */
 static void
 reply(struct command *command, unsigned code, struct import_progress *p)
 {

@@ -279,7 +279,8 @@ import_key(struct replica *replica, struct slice encoded, uint64_t *ret_batch)
         return ST_INVALID;
     if (access_find(replica_state(replica), key.id) != NULL)
         return ST_EXISTS;
-    /* A new key has no earlier generation to which a previous secret could belong. */
+    /* Drop the previous secret that a key rotation may have left, because a newly created
+     * key can have only a current secret. */
     key.secrets[1] = slice_of(NULL, 0);
     key.until_ms = 0;
     return broker_set_access(replica_broker(replica), &key, ret_batch);

@@ -178,7 +178,8 @@ handle_task_show(struct command *command)
         reply(command, q, task_by_id(q, &id));
 }
 
-/* Cancels a running import by deleting its queue, which therefore needs the admin permission. */
+/* Cancels a running import by deleting the imported queue. Because of that deletion, the
+ * caller needs the admin permission. */
 static void
 cancel_import(struct command *command, const struct queue *q, struct queue_task task)
 {

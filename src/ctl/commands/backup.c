@@ -38,7 +38,7 @@ struct download {
     struct control_call call;
     int fd;            /* The open partial file, or standard output. */
     bool is_quiet;     /* If true, the summary of the verified backup is not printed. */
-    struct bytes tail; /* The last ERROR_MAX_BYTES or fewer that were written. */
+    struct bytes tail; /* The last bytes written to fd, at most ERROR_MAX_BYTES. */
     struct bytes buffer; /* Received bytes that are not yet processed. */
     struct control_reply reply;
     struct progress progress;
@@ -47,8 +47,9 @@ struct download {
 
 /* --- reading from the node --- */
 
-/* Reports that the node closed the connection. A node that aborts a stream first sends an error
- * reply on a line of its own, which is then at the end of the written bytes. */
+/* Reports that the node closed the connection during the backup. A node that aborts a backup
+ * first sends an error reply on a line of its own. If d->tail ends with such a reply, prints
+ * that error. */
 static enum ctl_exit
 fail_closed(struct download *d)
 {

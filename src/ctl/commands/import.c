@@ -35,10 +35,9 @@ struct sender {
     const struct options *o;
     struct import_result *result;
     struct daemon_pipe exporter;
-    struct bytes window; /* The part of the stream that may still have to be sent. */
-    uint64_t
-        window_offset;    /* The offset of that part, counted from the header's end. */
-    struct bytes encoded; /* The current chunk in base64, with a terminating NUL. */
+    struct bytes window;    /* The part of the stream that may still have to be sent. */
+    uint64_t window_offset; /* The stream offset of `window`, excluding the header. */
+    struct bytes encoded;   /* The current chunk in base64, with a terminating NUL. */
     struct progress progress;
     /* The next three fields come from the last reply. */
     uint64_t next_offset;

@@ -153,7 +153,8 @@ create_new(const struct options *o,
     return code == CTL_DONE ? setup_dir_save(o, d) : code;
 }
 
-/* Returns the name of a given option that differs from the state in d, or NULL. */
+/* Returns the name of a command-line option whose value differs from the one saved in the
+ * setup directory, or NULL if none differs. */
 static const char *
 find_changed_option(const struct options *o, const struct setup_dir *d)
 {
@@ -168,8 +169,9 @@ find_changed_option(const struct options *o, const struct setup_dir *d)
     return NULL;
 }
 
-/* Handles a repeated `setup create`. It only writes the context, which is the one step
- * that an interrupted command can have left out. */
+/* Handles `setup create` for a setup directory that already exists. It only saves the
+ * holdfastctl context (the connection settings), which is the only step that an interrupted
+ * `setup create` can have missed. */
 static enum ctl_exit
 create_again(const struct options *o,
              struct setup_dir *d,
@@ -295,8 +297,9 @@ parse_members(const struct bytes *json, struct setup_nodes *ret_members)
     return is_valid;
 }
 
-/* Queries the cluster's members, and updates d->nodes to those members followed by the
- * invited nodes. A recorded node counts as invited if its id is above all members' ids. */
+/* Queries the cluster's members, and sets d->nodes to those members followed by the nodes
+ * that were invited but have not joined yet. A node in d->nodes counts as invited if its id
+ * is higher than the ids of all members. */
 static enum ctl_exit
 refresh_members(const struct options *o,
                 struct setup_dir *d,
@@ -424,8 +427,9 @@ ctl_setup_invite(const struct options *o, int argc, char **argv)
 
 /* --- renew --- */
 
-/* Selects the nodes to renew: the given hosts, or else the cluster's members. If the
- * cluster does not answer, as after an expiry, the recorded nodes stand in for them. */
+/* Selects the nodes to renew, which are the hosts in argv, or else the cluster's members. If
+ * the cluster does not answer, for example because its certificates have expired, the nodes
+ * listed in the setup directory are used as the members. */
 static enum ctl_exit
 choose_nodes(const struct options *o,
              struct setup_dir *d,
@@ -487,7 +491,8 @@ push_bundle(const struct options *o,
                              : "Fix the cause, and run this command again");
 }
 
-/* Tries the bundles on all nodes before it saves or installs any of them. */
+/* Issues and installs new bundles for the chosen nodes. Every node checks its bundle in a
+ * trial run before any bundle is saved or installed. */
 static enum ctl_exit
 renew(const struct options *o, struct setup_dir *d, const struct setup_nodes *chosen)
 {

@@ -146,8 +146,8 @@ bundle_write(const struct bundle *b, struct bytes *out)
     bytes_put(out, "\n", 2);
 }
 
-/* Returns true if text has the form of the secrets that setup generates. A placeholder
- * such as "change-me" does not. */
+/* Returns true if text is a hexadecimal secret of the kind that `setup create` generates.
+ * Returns false for a placeholder such as "change-me". */
 static bool
 is_secret(const char *text)
 {

@@ -615,8 +615,8 @@ write_part(const struct options *o,
                        strcmp(extension, ".pem") == 0 ? 0644 : 0600, SETUP_OWN_GROUP);
 }
 
-/* Writes a certificate, and also its private key if this command generated that. The key
- * of the operator's own CA is therefore never copied. */
+/* Writes a certificate. Also writes its private key if this command generated the key, so
+ * the key of the operator's own CA is never copied. */
 static enum ctl_exit
 write_pair(const struct options *o,
            const struct setup_dir *d,
@@ -644,7 +644,8 @@ write_new(const struct options *o, struct setup_dir *d)
         code =
             ctl_fail(o, CTL_EXISTS,
                      "another command has created %s: run this command again", d->path);
-    /* The marker is empty, so it needs no temporary file that a crash could leave. */
+    /* The marker file is empty, so it is created directly. An atomic write would use a
+     * temporary file, which a crash could leave behind. */
     (void)snprintf(path, sizeof path, "%s/%s", d->path, SETUP_MARKER_FILE);
     if (code == CTL_DONE && file_create(path, slice_from_text("")) == ST_IO)
         code = ctl_fail_file(o, path);

@@ -75,9 +75,10 @@ enum ctl_exit setup_dir_begin(const struct options *o,
  * Then reads the CAs. For a new cluster, generates those that --certs does not supply. */
 enum ctl_exit setup_dir_configure(const struct options *o,
                                   struct setup_dir *d) MUST_USE;
-/* Builds the bundle of d->nodes.nodes[index] in memory. It uses the operator's own
- * certificates if they exist, and generates the others. If the node is neither a founder nor a
- * reported member, it will join `members`, which must include the node. */
+/* Builds the bundle of d->nodes.nodes[index] in memory. The bundle uses the operator's own
+ * certificates if they exist, and generated certificates otherwise. If the node is neither
+ * an initial member nor a member that the running cluster has reported, the bundle makes it
+ * join `members`, which must include the node. */
 enum ctl_exit setup_dir_issue(const struct options *o,
                               struct setup_dir *d,
                               size_t index,

@@ -351,9 +351,10 @@ is_expired(const struct install *in, const char *name)
     return is_over;
 }
 
-/* Checks that the peers, which trust the same CAs as this node until they are renewed
- * too, will accept the new node certificate. After an expiry, no peer link is left to
- * protect. */
+/* Checks that the node can be renewed, and that its peers will accept the new node
+ * certificate. Peers that are not yet renewed trust the same CAs as this node does now, so
+ * the certificate is verified against the installed CAs. That check is skipped if the
+ * installed certificate has expired, because the peers then reject this node anyway. */
 static enum ctl_exit
 check_renewal(const struct install *in)
 {
@@ -569,8 +570,9 @@ wait_for_certificate(const struct install *in, const char *key, const char *pem)
                           port);
 }
 
-/* Reloads a running node, or starts a node that has failed, as one does with an expired
- * certificate. A renewal does not start a node that the operator has stopped. */
+/* Starts the service, and for a renewal also reloads its certificates. A renewal starts a
+ * node that has failed, for example because its certificate expired, but not a node that the
+ * operator has stopped. */
 static enum ctl_exit
 apply_to_service(struct install *in)
 {
@@ -580,7 +582,8 @@ apply_to_service(struct install *in)
     if (is_renewal && strcmp(state, "inactive") == 0)
         return CTL_DONE;
     enum ctl_exit code = is_renewal ? CTL_DONE : systemctl(in, "enable");
-    /* This clears the limit on restarts. It fails harmlessly if the unit is not loaded. */
+    /* reset-failed clears systemd's limit on restarts. The command fails harmlessly if the
+     * unit is not loaded. */
     bool is_reset = setup_run("systemctl reset-failed holdfast.service", "", state);
     (void)is_reset;
     if (code == CTL_DONE)

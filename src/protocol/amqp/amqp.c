@@ -331,8 +331,9 @@ deliver(struct stream *s, struct rpc_msg *rpc)
         entry == NULL ? NULL : CONTAINER_OF(entry, struct amqp_link, in_connection);
     bool is_attached = link != NULL && !amqp_link_has_failed(link);
     if (is_for_fenced_queue(rpc)) {
-        /* A client treats a rejected message or a detached link as final. After this close, it
-         * reconnects instead, and sends its unsettled messages again. */
+        /* Close the whole connection, because a client treats a rejected message or a
+         * detached link as a permanent failure. After connection:forced, the client
+         * reconnects and sends its unsettled messages again. */
         amqp_close_for_node(
             a, ENDING_SILENT,
             AMQP_ERROR_OF("connection:forced", failure_text(FAILURE_MOVING)));

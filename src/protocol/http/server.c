@@ -631,7 +631,8 @@ http_conn_deliver(struct http_conn *c, struct rpc_msg *rpc, struct http_io *io)
         struct http_exchange x = exchange_of(c, NULL, io);
         c->context->handlers[c->handler]->build_response(
             &x, (struct api_request *)(void *)rpc);
-        /* A client resolves the host name again only for a new connection. */
+        /* If the queue is moving to another cluster, close the connection after the reply.
+         * The client then resolves the host name again and can reach that cluster. */
         if (CONTAINER_OF(rpc, struct api_request, rpc)->code == FAILURE_MOVING)
             c->framing.keeps_alive = false;
         reply_now(c, &x, io);
