@@ -189,7 +189,10 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
         bytes_put_text(out,
                        "The node is fetching the log, the backlogs and the archives "
                        "from the other members.");
-        return "Do not stop another node until this node is ready.";
+        return "Do not stop another node until this node is ready. If the cluster "
+               "stays "
+               "without a leader, too few voters may have data. In that case, see "
+               "STARTING WITHOUT DATA in holdfast-cluster(7).";
     case NODE_WAIT_ANSWER:
         bytes_printf(out,
                      "The node needs an answer from every member, and node %" PRIu64

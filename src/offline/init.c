@@ -43,10 +43,15 @@ init_data(const struct config *c, bool is_json)
     if (data_become_owner(c->data_dir) != EXIT_DONE)
         return EXIT_FAILED;
     config_cluster_id(c, cluster_id);
-    enum status st =
-        disk_init(c->data_dir, c->node_id, cluster_id, &c->initial_cluster, &error);
+    /* A node with auto-init assumes that it has lost nothing if its log has the first
+     * entry (node_on_peer_hello()). Only the node may therefore write that entry, after it
+     * has asked its peers. */
+    enum status st = c->is_auto_init
+                         ? disk_init_blank(c->data_dir, c->node_id, cluster_id, &error)
+                         : disk_init(c->data_dir, c->node_id, cluster_id,
+                                     &c->initial_cluster, &error);
     if (st != ST_OK)
         return data_fail(st, &error);
-    init_print_result(c, is_json, "a new cluster");
+    init_print_result(c, is_json, c->is_auto_init ? "auto-init" : "a new cluster");
     return EXIT_DONE;
 }

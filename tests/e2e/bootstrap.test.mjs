@@ -1,7 +1,7 @@
 // Tests auto-init: the first start without `data init`, and the return of nodes that have lost their data directories.
 // The tests share one cluster and run in order.
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -20,9 +20,10 @@ const files = (id, store) => (existsSync(data(id, store)) ? readdirSync(data(id,
 const status = (id) => t.cluster.ctl(id, "cluster", "status");
 const logOf = (id) => running.get(id).log;
 
+const env = { ...process.env, HOLDFAST_AUTO_INIT: "yes" };
+
 /** Starts a node directly, because local-cluster would wait for it to become ready. */
 function start(id) {
-  const env = { ...process.env, HOLDFAST_AUTO_INIT: "yes" };
   const child = spawn(program("server", "holdfastd"), ["--config", config(id)], { env, stdio: ["ignore", "ignore", "pipe"] });
   child.log = "";
   child.stderr.on("data", (text) => { child.log += text; });
@@ -124,6 +125,8 @@ test("a node that lost its volume waits for all members, and is ready only when 
 test("two nodes that lost their volumes create no cluster, and follow the survivor after a recovery", async () => {
   for (const id of ALL) await kill(id);
   for (const id of [1, 2]) await loseVolume(id);
+  // An operator's `data init` must not let a node skip the questions to its peers.
+  execFileSync(program("ctl", "holdfastctl"), ["data", "init", "--config", config(1)], { env });
   for (const id of [1, 2]) start(id);
   await waits(1, /node 3 has not answered/);
   start(3);
