@@ -440,7 +440,7 @@ set_setting(struct reading *r, const char *name, const char *value)
         char range[SETTING_RANGE_BYTES];
         setting_describe(id, range);
         if (setting_parse(id, slice_from_text(value), &number) != ST_OK)
-            return fail(r, "%s: the value must be %s", name, range);
+            return fail(r, "%s: the value is %s", name, range);
     } else if (setting_parse(id, slice_from_text(value), &number) != ST_OK) {
         /* The configuration file may specify a higher value than clients can set. */
         const struct key key = {
