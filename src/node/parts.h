@@ -8,8 +8,8 @@
 /* Sets n->backup_id if the data directory was restored from a backup. */
 void node_read_backup_id(struct node *n);
 /* Creates the access key from initial-admin-key if this node leads a cluster that has never
- * had an access key and was not restored from a backup. Call it in every iteration, before
- * the replica submits its records. */
+ * had an access key. Call it in every iteration, before the replica submits its
+ * records. */
 void node_create_initial_key(struct node *n);
 /* Logs when the disk becomes full or slow, and when it recovers. Call it in every
  * iteration. */

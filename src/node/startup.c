@@ -101,8 +101,8 @@ node_create_initial_key(struct node *n)
     uint64_t batch = 0;
     /* Access key numbers are never reused, so next_key equals KEY_FIRST only if the cluster
      * has never had a key. If a failover loses the record that creates the key, next_key
-     * reverts and the next leader retries. */
-    if (n->config->initial_admin_key == NULL || n->backup_id != 0 ||
+     * reverts and the next leader retries. Backups preserve next_key. */
+    if (n->config->initial_admin_key == NULL ||
         replica_state(n->replica)->next_key != KEY_FIRST || !broker_is_leading(b) ||
         !replica_accepts_requests(n->replica) ||
         !config_parse_access_key(n->config->initial_admin_key, &key.id,

@@ -38,7 +38,7 @@ struct dev {
     const char *dir_option;
     const char *listen_option;
     const char *host_option;
-    const char *key_option;
+    char *key_option; /* dev_setup() overwrites its secret. */
     char **command;
     bool is_json;
 

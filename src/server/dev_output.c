@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #define URL_BYTES      (DEV_HOST_BYTES + 32)
-#define VARIABLE_COUNT 9
+#define VARIABLE_COUNT 11
 /* For most real AWS regions, `aws sqs` in version 1 of the AWS CLI ignores AWS_ENDPOINT_URL
  * and sends its requests to AWS. */
 #define REGION         "local"
@@ -46,6 +46,9 @@ describe(const struct dev *d, struct endpoints_text *t)
         {"HOLDFAST_ACCESS_KEY", d->key},
         {"HOLDFAST_CA", d->config->cluster_ca},
         {"AWS_ENDPOINT_URL", t->urls[DEV_SQS]},
+        /* If these two were inherited, their values would override AWS_ENDPOINT_URL. */
+        {"AWS_ENDPOINT_URL_SQS", t->urls[DEV_SQS]},
+        {"AWS_ENDPOINT_URL_SNS", t->urls[DEV_SQS]},
         {"AWS_ACCESS_KEY_ID", t->key_id},
         {"AWS_SECRET_ACCESS_KEY", t->secret},
         {"AWS_REGION", REGION},

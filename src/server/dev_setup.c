@@ -279,9 +279,14 @@ take_chosen_key(struct dev *d)
 {
     static const char variable[] = "HOLDFAST_INITIAL_ADMIN_KEY";
     const char *text = getenv(variable);
-    if (d->key_option != NULL)
-        return set_key(d, "--key", d->key_option);
-    return text == NULL || text[0] == '\0' || set_key(d, variable, text);
+    if (d->key_option == NULL)
+        return text == NULL || text[0] == '\0' || set_key(d, variable, text);
+    if (!set_key(d, "--key", d->key_option))
+        return false;
+    /* Every user of the machine can read the command line in /proc. */
+    char *secret = strchr(d->key_option, ':') + 1;
+    memset(secret, '*', strlen(secret));
+    return true;
 }
 
 /* Saves the chosen key or a random key for a new data directory. For an existing data directory,

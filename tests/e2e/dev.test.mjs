@@ -75,6 +75,7 @@ test("--listen and --host apply to the listeners and the certificate", async () 
   const node = await startDev("--listen", "127.0.0.2", "--host", "127.0.0.2", "--key", "test:test");
   assert.deepEqual(node.key, { id: "test", secret: "test" });
   assert.equal(await accepts("127.0.0.1", node.urls.sqs), false);
+  assert.doesNotMatch(readFileSync(`/proc/${node.pid}/cmdline`, "utf8"), /test:test/);
   assert.match(ctl(node.env, "key", "list"), /test/);
   assert.equal(await node.stop("SIGHUP"), 0);
 });
@@ -105,6 +106,12 @@ test("a shell can read the output", () => {
   const withPid = ["sh", "-c", 'echo $$ >"$PID"; exec "$@"', "sh"];
   const { stdout, stderr } = run("sh", ["-c", script, "sh", ...withPid, server, ...DEV, "--dir", dir], { PID: join(base, "pid") });
   assert.equal(stdout, `${dir}/ca.pem\nserved\n`, stderr);
+});
+
+test("the command does not inherit another endpoint for SQS or SNS", () => {
+  const elsewhere = { AWS_ENDPOINT_URL_SQS: "https://sqs.example.net", AWS_ENDPOINT_URL_SNS: "https://sns.example.net" };
+  const script = 'echo "$AWS_ENDPOINT_URL $AWS_ENDPOINT_URL_SQS $AWS_ENDPOINT_URL_SNS"';
+  assert.match(run(server, [...DEV, "--", "sh", "-c", script], elsewhere).stdout, /^(http:\S+) \1 \1\n$/);
 });
 
 test("the exit status is that of the command, which also receives the signals", async () => {
@@ -169,7 +176,7 @@ test("a node without a configuration file creates the first key once", async () 
 
   const withoutKey = await keysAfterStart({ HOLDFAST_INITIAL_ADMIN_KEY_FILE: "" });
   assert.deepEqual(withoutKey.ids, []);
-  ctl({}, "backup", join(base, "backup"), ...socket);
+  ctl({}, "backup", join(base, "before-the-key"), ...socket);
   await withoutKey.node.stop();
 
   const first = await keysAfterStart();
@@ -179,12 +186,17 @@ test("a node without a configuration file creates the first key once", async () 
 
   const restarted = await keysAfterStart();
   assert.deepEqual(restarted.ids, []);
+  ctl({}, "backup", join(base, "after-the-deletion"), ...socket);
+  ctl({}, "backup", join(base, "one-queue"), "--queue", "jobs", "--no-secrets", "--yes", ...socket);
   await restarted.node.stop();
 
-  rmSync(data, { recursive: true });
+  // Only the replicated state decides, because a node that has replaced its disk does not know about a restore.
   variables.HOLDFAST_CLUSTER_TOKEN = "two";
-  ctl(variables, "restore", join(base, "backup"), "--config", "env");
-  const restored = await keysAfterStart();
-  assert.deepEqual(restored.ids, []);
-  await restored.node.stop();
+  for (const [backup, ids] of [["after-the-deletion", []], ["one-queue", []], ["before-the-key", ["dev"]]]) {
+    rmSync(data, { recursive: true });
+    ctl(variables, "restore", join(base, backup), "--config", "env");
+    const restored = await keysAfterStart();
+    assert.deepEqual(restored.ids, ids, backup);
+    await restored.node.stop();
+  }
 });
