@@ -116,6 +116,10 @@ struct node {
     } quota_report;
     /* The deadline for the leadership transfer, or 0 if not stopping. */
     uint64_t stop_until_ms;
+    /* The number of terms in which this node has been the leader since it began to stop,
+     * and the latest of those terms. */
+    uint32_t stop_term_count;
+    uint64_t stop_last_term;
     /* The deadline for draining clients, or 0 if not draining. */
     uint64_t drain_until_ms;
     struct notify notify;

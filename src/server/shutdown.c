@@ -11,6 +11,11 @@
 #define TRANSFER_TIMEOUT_MS 3000 /* The maximum wait for a leadership transfer. */
 #define DRAIN_EXTRA_MS      1000 /* The extra wait for clients after drain-secs. */
 
+/* The maximum number of terms in which a stopping node tries to transfer its leadership.
+ * Without this limit, two stopping nodes would pass the leadership back and forth until
+ * the timeout. Retries within one term do not count. */
+#define TRANSFER_TERMS_MAX 2
+
 void
 node_stop(struct node *n)
 {
@@ -51,7 +56,13 @@ node_shutdown_step(struct node *n, uint64_t now_ms)
         return;
     replica_get_status(n->replica, &s);
     bool is_leading = s.log.role == RLOG_LEADER;
-    bool may_transfer = is_leading && s.log.peer_count > 0 && now_ms < n->stop_until_ms;
+    if (is_leading && s.log.term != n->stop_last_term) {
+        n->stop_last_term = s.log.term;
+        n->stop_term_count++;
+    }
+    bool may_transfer = is_leading && s.log.peer_count > 0 &&
+                        now_ms < n->stop_until_ms &&
+                        n->stop_term_count <= TRANSFER_TERMS_MAX;
     if (may_transfer && !s.log.is_transferring &&
         !replica_is_transferring(n->replica)) {
         enum status st = replica_transfer(n->replica, 0, now_ms);

@@ -124,6 +124,22 @@ test("a leader transfers leadership, then closes its clients and exits with 0", 
   for (const node of cluster.info.nodes) readLog(node);
 });
 
+test("two nodes that stop together do not keep passing leadership to each other", async () => {
+  const pair = [await adopt(1), await adopt(2)];
+  await makeLeader(1);
+  cluster.run("stop", "3"); // Each stopping node is now the other's only possible successor.
+  // The clients keep both nodes in the draining phase.
+  const clients = await Promise.all(Array.from({ length: 20 }, (_, i) => until(() => cluster.publisher({ node: i % 2 }))));
+  for (const child of pair) child.text = "";
+  const ends = await Promise.all(pair.map(term));
+  await Promise.all(clients.map((c) => c.closed));
+  for (const id of [1, 2, 3]) cluster.run("start", String(id));
+  for (const end of ends) assert.deepEqual([end.code, end.signal], [0, null]);
+  const terms = pair.flatMap((child) => [...child.text.matchAll(/ term=(\d+)/g)].map((match) => Number(match[1])));
+  const elections = Math.max(...terms) - Math.min(...terms);
+  assert.ok(elections >= 1 && elections <= 10, `the term rose by ${elections}`);
+});
+
 test("a node without a quorum still exits with 0", async () => {
   const leader = await cluster.waitLeader();
   const id = [1, 2, 3].find((n) => n !== leader);
