@@ -118,15 +118,11 @@ apply_message(struct state *s,
         };
         apply_dead_letter(s, m, reasons[fields->cause], fields->cause == MOVE_REJECTED,
                           fields, now_ms);
-    } else if (type == RECORD_DLQ_DELETE) {
+    } else {
+        assert(type == RECORD_DLQ_DELETE);
         assert(m->state == MESSAGE_DEAD &&
                "a DLQ_DELETE record refers to a message that is not a dead letter");
         message_remove(s, m);
-    } else {
-        assert(type == RECORD_RELEASE);
-        assert(m->state == MESSAGE_UNACKED &&
-               "the record releases a message that is not delivered to a session");
-        message_release(s, m, fields->order, now_ms);
     }
 }
 
@@ -252,7 +248,6 @@ apply_in_queue(struct state *s,
     case RECORD_DELETE:
     case RECORD_MOVE_TO_DLQ:
     case RECORD_DLQ_DELETE:
-    case RECORD_RELEASE:
         apply_message(s, q, record, now_ms);
         break;
     case RECORD_REASON:
@@ -370,7 +365,7 @@ static const struct uuid *
 message_id_of(const struct record *record)
 {
     enum record_type type = record->type;
-    if ((type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE) || type == RECORD_RELEASE)
+    if (type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE)
         return &record->message.id;
     if (type == RECORD_REDRIVE &&
         uuid_compare(&record->bulk.first, &record->bulk.last) == 0)
@@ -521,8 +516,8 @@ state_missing_dependency(const struct state *s, const struct record *record)
     if (type == RECORD_ASSIGN &&
         queue_session_by_number(q, record->message.session) == NULL)
         return "the record refers to an unknown session";
-    bool ends_delivery = type == RECORD_ACK || type == RECORD_NACK ||
-                         type == RECORD_RETURN || type == RECORD_RELEASE;
+    bool ends_delivery =
+        type == RECORD_ACK || type == RECORD_NACK || type == RECORD_RETURN;
     return ends_delivery && m->state != MESSAGE_UNACKED && m->state != MESSAGE_LEASED
                ? "the record ends the delivery of a message that is not in flight"
                : NULL;

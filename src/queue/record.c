@@ -44,7 +44,6 @@ record_type_name(enum record_type type)
         [RECORD_SESSION_RECEIVED] = "session-received",
         [RECORD_STATS_ROW] = "stats-row",
         [RECORD_USAGE_ROW] = "usage-row",
-        [RECORD_RELEASE] = "release",
         [RECORD_HISTORY_TRIM] = "history-trim",
         [RECORD_FORMAT_VERSION] = "format-version",
         [RECORD_REDRIVE] = "redrive",
@@ -201,8 +200,6 @@ put_message(struct bytes *out,
     memcpy(bytes_extend(out, UUID_SIZE), message->id.b, UUID_SIZE);
     if (type == RECORD_ASSIGN)
         bytes_put_u64(out, message->session);
-    if (type == RECORD_RELEASE)
-        bytes_put_u64(out, message->order);
     if (type == RECORD_MOVE_TO_DLQ)
         bytes_put_u8(out, message->cause);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
@@ -326,7 +323,6 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_DELETE:
     case RECORD_MOVE_TO_DLQ:
     case RECORD_DLQ_DELETE:
-    case RECORD_RELEASE:
         put_message(out, record->type, &record->message);
         break;
     case RECORD_SESSION_OPEN:
@@ -627,8 +623,6 @@ get_message(struct reader *r, enum record_type type, struct record_message *mess
     read_id(r, &message->id);
     if (type == RECORD_ASSIGN)
         message->session = read_u64(r);
-    if (type == RECORD_RELEASE)
-        message->order = read_u64(r);
     if (type == RECORD_MOVE_TO_DLQ)
         message->cause = read_u8(r);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
@@ -779,7 +773,6 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_DELETE:
     case RECORD_MOVE_TO_DLQ:
     case RECORD_DLQ_DELETE:
-    case RECORD_RELEASE:
         get_message(r, record->type, &record->message);
         return ST_OK;
     case RECORD_SESSION_OPEN:

@@ -321,8 +321,6 @@ fields_are_valid(const struct record *record)
     case RECORD_MOVE_TO_DLQ:
         return is_number(record->message.dead_order) &&
                record->message.cause < MOVE_CAUSE_COUNT;
-    case RECORD_RELEASE:
-        return is_number(record->message.order);
     case RECORD_LINK_OPEN:
     case RECORD_SESSION_OPEN:
     case RECORD_SESSION_RESUME:

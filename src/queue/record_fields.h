@@ -40,7 +40,6 @@ enum record_type {
     RECORD_SESSION_RECEIVED = 19,
     RECORD_STATS_ROW = 20,
     RECORD_USAGE_ROW = 21,
-    RECORD_RELEASE = 22, /* Requeues one unacknowledged message. */
     /* Deletes the statistics or usage rows before a given day. */
     RECORD_HISTORY_TRIM = 24,
     RECORD_FORMAT_VERSION = 25, /* Raises the cluster's format version. */
@@ -208,9 +207,6 @@ enum move_cause {
 struct record_message {
     struct uuid id;
     uint64_t session; /* For ASSIGN, the number of the receiving session. */
-    /* For RELEASE, the message's new order number. Its ready time is the
-     * entry's timestamp. */
-    uint64_t order;
     /* For NACK and MOVE_TO_DLQ, the message's order number in the dead-letter queue, or
      * 0 if dead letters stay in their own queue. */
     uint64_t dead_order;

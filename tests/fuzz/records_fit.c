@@ -199,7 +199,7 @@ state_fits(enum record_type type, enum message_state state)
         return state == MESSAGE_DEAD;
     if (type == RECORD_ACK)
         return state == MESSAGE_UNACKED || state == MESSAGE_LEASED;
-    return state == MESSAGE_UNACKED; /* NACK and RELEASE. */
+    return state == MESSAGE_UNACKED; /* NACK. */
 }
 
 /* Adjusts *order like fit_order(), but for the queue that receives q's dead letters.
@@ -227,8 +227,6 @@ fit_message(const struct state *s,
         /* A follower has a durability-0 message only during a leadership transfer, and
          * drops it before any other record applies. */
         return false;
-    if (type == RECORD_RELEASE)
-        return fit_order(q, &fields->order);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
         return fit_dead_order(s, q, &fields->dead_order);
     if (type != RECORD_ASSIGN)
@@ -417,7 +415,6 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_DELETE:
     case RECORD_MOVE_TO_DLQ:
     case RECORD_DLQ_DELETE:
-    case RECORD_RELEASE:
         return fit_message(fit->state, q, record->type, &record->message);
     case RECORD_SESSION_OPEN:
     case RECORD_SESSION_RESUME:

@@ -121,8 +121,7 @@ show_record(struct show *show, const struct record *record)
     } else if ((type >= RECORD_SESSION_OPEN && type <= RECORD_SESSION_RECEIVED) ||
                type == RECORD_SESSION_CLOSE) {
         show_session(show, record);
-    } else if ((type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE) ||
-               type == RECORD_RELEASE) {
+    } else if (type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE) {
         bytes_printf(out, "%s %s", record_type_name(type),
                      name_of(&show->messages, &record->message.id));
         if (type == RECORD_ASSIGN)

@@ -466,7 +466,6 @@ rig_sample(enum record_type type)
     } else if (type != RECORD_NOOP && type != RECORD_QUEUE_DELETE) {
         record.message.id = uuid7_make(1796000000123u, 5, 77);
         record.message.session = type == RECORD_ASSIGN ? 3 : 0;
-        record.message.order = type == RECORD_RELEASE ? 1234567 : 0;
     }
     return record;
 }

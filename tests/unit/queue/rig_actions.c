@@ -65,14 +65,10 @@ pick_queue(struct rig *rig)
 }
 
 static void
-log_message(struct rig *rig,
-            enum record_type type,
-            const struct message *m,
-            uint64_t order)
+log_message(struct rig *rig, enum record_type type, const struct message *m)
 {
     struct record record = {.type = type, .queue = m->queue->number};
     record.message.id = m->id;
-    record.message.order = order;
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
         record.message.dead_order = rig_requeue(rig, m->queue).dead_order;
     if (m->fields.durability > 0)
@@ -105,16 +101,22 @@ act_settle(struct rig *rig, struct queue *q)
         return;
     uint64_t choice = rig_random(rig, 4);
     if (choice < 2) {
-        log_message(rig, RECORD_ACK, m, 0);
+        log_message(rig, RECORD_ACK, m);
         message_remove(rig->a, m);
     } else if (choice == 2 && m->fields.durability > 0) {
         struct requeue how = rig_requeue(rig, q);
-        log_message(rig, RECORD_NACK, m, 0);
+        log_message(rig, RECORD_NACK, m);
         message_dead_letter(rig->a, m, DEAD_NACK, &how);
     } else {
-        uint64_t order = q->next_order;
-        log_message(rig, RECORD_RELEASE, m, order);
-        message_release(rig->a, m, order, rig->now_ms);
+        struct requeue how = rig_requeue(rig, q);
+        struct record record = {.type = RECORD_RETURN, .queue = q->number};
+        record.back = (struct record_return){.id = m->id,
+                                             .order = how.order,
+                                             .dead_order = how.dead_order,
+                                             .cause = RETURN_RELEASED};
+        if (m->fields.durability > 0)
+            rig_log(rig, &record);
+        message_return(rig->a, m, &record.back, &how);
     }
 }
 
@@ -126,11 +128,11 @@ act_delete(struct rig *rig, struct queue *q)
         return;
     if (m->fields.durability > 0 && rig_random(rig, 2) == 0) {
         struct requeue how = rig_requeue(rig, q);
-        log_message(rig, RECORD_MOVE_TO_DLQ, m, 0);
+        log_message(rig, RECORD_MOVE_TO_DLQ, m);
         message_dead_letter(rig->a, m, DEAD_MOVED, &how);
         return;
     }
-    log_message(rig, RECORD_DELETE, m, 0);
+    log_message(rig, RECORD_DELETE, m);
     message_remove(rig->a, m);
 }
 
@@ -141,7 +143,7 @@ act_dead(struct rig *rig, struct queue *q)
     if (m == NULL)
         return;
     if (rig_random(rig, 2) == 0) {
-        log_message(rig, RECORD_DLQ_DELETE, m, 0);
+        log_message(rig, RECORD_DLQ_DELETE, m);
         message_remove(rig->a, m);
         return;
     }
