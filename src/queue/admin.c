@@ -170,17 +170,6 @@ state_raise_format_version(struct state *s, uint32_t version)
     s->format_version = version;
 }
 
-/* Marks the session as saved (disconnected but resumable) instead of ending it, because
- * its client's connection may survive the failover. The new leader ends the session if
- * that connection does not reattach. */
-static void
-epoch_session(struct state *s, struct session *x, uint64_t now_ms)
-{
-    if (x->has_prev && x->is_prev_forgotten)
-        session_link_prev(x);
-    session_save(s, x, now_ms);
-}
-
 void
 state_epoch(struct state *s, uint64_t leader, uint64_t now_ms)
 {
@@ -197,7 +186,10 @@ state_epoch(struct state *s, uint64_t leader, uint64_t now_ms)
         while (next != NULL) {
             struct session *x = CONTAINER_OF(next, struct session, in_session_order);
             next = tree_next(next);
-            epoch_session(s, x, now_ms);
+            /* Save the session instead of ending it, because its client's connection may
+             * survive the failover. The new leader ends the session if that connection
+             * does not reattach. */
+            session_save(s, x, now_ms);
         }
     }
 }

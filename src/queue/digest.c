@@ -7,8 +7,8 @@
  *
  * The digest must not depend on pointers or on the order of hash maps, which are seeded
  * per process. It must also exclude data that can differ between the leader and its
- * followers: queue.next_order, durability-0 messages, the flags that record whether a
- * message was sent, and session.is_prev_forgotten. */
+ * followers: queue.next_order, durability-0 messages, and the flags that record whether
+ * a message was sent. */
 #include "queue/digest.h"
 
 #include "queue/access.h"

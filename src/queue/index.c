@@ -272,36 +272,20 @@ session_fields(const struct session *x)
     };
 }
 
-void
-session_link_prev(struct session *x)
-{
-    assert(x->has_prev);
-    map_insert(&x->queue->by_prev, &x->in_by_prev, map_hash(x->prev_id.b, UUID_SIZE));
-    x->is_prev_forgotten = false;
-}
-
-void
-session_unlink_prev(struct session *x)
-{
-    assert(x->has_prev && !x->is_prev_forgotten);
-    map_remove(&x->queue->by_prev, &x->in_by_prev);
-    x->is_prev_forgotten = true;
-}
-
 static void
 link_ids(struct session *x)
 {
     map_insert(&x->queue->by_session, &x->in_by_session, map_hash(x->id.b, UUID_SIZE));
-    x->is_prev_forgotten = false;
     if (x->has_prev)
-        session_link_prev(x);
+        map_insert(&x->queue->by_prev, &x->in_by_prev,
+                   map_hash(x->prev_id.b, UUID_SIZE));
 }
 
 static void
 unlink_ids(struct session *x)
 {
     map_remove(&x->queue->by_session, &x->in_by_session);
-    if (x->has_prev && !x->is_prev_forgotten)
+    if (x->has_prev)
         map_remove(&x->queue->by_prev, &x->in_by_prev);
 }
 

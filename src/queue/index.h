@@ -120,16 +120,8 @@ void index_add_session(struct session *x);
 /* Removes a session from its queue's indexes without freeing it. The session must have
  * no unacknowledged messages. */
 void index_remove_session(struct session *x);
-/* Changes the fields of a session that is in its queue's indexes. If the session's id
- * or previous id changes, a resume may use the previous id again (is_prev_forgotten is
- * cleared). */
+/* Changes the fields of a session that is in its queue's indexes. */
 void session_set_fields(struct session *x, const struct session_fields *fields);
-/* Indexes the session under its previous id, so that a resume may use that id. */
-void session_link_prev(struct session *x);
-
-/* Removes the session from q->by_prev, so that a resume can no longer use its previous
- * id. */
-void session_unlink_prev(struct session *x);
 
 /* Allocates a queue that has no references (pins) and does not belong to a state. */
 struct queue *queue_new(uint32_t number) __attribute__((returns_nonnull));

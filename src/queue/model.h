@@ -140,8 +140,7 @@ struct message {
 
 struct session {
     struct map_node in_by_session; /* The node in q->by_session, keyed by `id`. */
-    /* The node in q->by_prev, keyed by prev_id. Linked only if has_prev is set and
-     * is_prev_forgotten is not. */
+    /* The node in q->by_prev, keyed by prev_id. Linked only if has_prev is set. */
     struct map_node in_by_prev;
     struct tree_node in_session_order; /* The node in q->session_order. */
     struct list unacked; /* The unacknowledged messages in delivery order. */
@@ -167,9 +166,6 @@ struct session {
     /* True for an AMQP link, which ends with its connection and cannot be resumed. */
     bool is_link;
     bool has_received; /* True if the session has received at least one message. */
-    /* Leader only. If set, a client can no longer resume the session with its previous
-     * id (prev_id). */
-    bool is_prev_forgotten;
     /* The broker's leader-only state for this session's consumer. NULL on followers. */
     void *leader;
 };

@@ -159,11 +159,6 @@ session_resume(struct state *s, struct session *x, const struct record_session *
 /* Reconnects a saved session without changing its id. */
 void session_connect(struct state *s, struct session *x);
 
-/* Stops accepting the id that the session had before its last resume. The change
- * affects only the leader, is not replicated, and lasts until the next leader's EPOCH
- * record. */
-void session_forget_prev(struct session *x);
-
 /* Sets the maximum number of unacknowledged messages, 1 to LIMIT_CAPACITY. */
 void session_set_capacity(struct state *s, struct session *x, uint32_t capacity);
 

@@ -87,13 +87,6 @@ session_connect(struct state *s, struct session *x)
 }
 
 void
-session_forget_prev(struct session *x)
-{
-    if (x->has_prev && !x->is_prev_forgotten)
-        session_unlink_prev(x);
-}
-
-void
 session_set_capacity(struct state *s, struct session *x, uint32_t capacity)
 {
     assert(capacity <= LIMIT_CAPACITY);

@@ -32,7 +32,7 @@
  *      q->leased (queue/leased.h). All of them are also in q->messages. Dead letters
  *      are in q->dead. Both trees are ordered by id.
  *   I3 Every message is in q->by_id. Every session is in q->session_order and
- *      q->by_session, and in q->by_prev if its previous id is still accepted.
+ *      q->by_session, and in q->by_prev if it has a previous id.
  *   I4 The counters of a queue match its resident messages and its segments.
  *   I5 A saved (resumable) session has no connection. The order numbers of messages
  *      are below q->next_order, and session numbers are below q->next_session. The
@@ -46,9 +46,7 @@
  *
  * In contrast, the counters next_session, next_queue and next_unacked change only
  * through records, so they are identical on all nodes. So is the id that a session had
- * before its last resume. The leader can stop accepting that id
- * (session_forget_prev()), but this decision is not replicated and lasts only until the
- * next EPOCH record. */
+ * before its last resume. */
 #ifndef HF_QUEUE_STATE_H
 #define HF_QUEUE_STATE_H
 

@@ -172,7 +172,7 @@ fault_of_session(const struct queue *q, const struct session *x)
         return "has a number that the queue has not yet assigned";
     if (queue_session(q, &x->id) != x)
         return "cannot be found by its id";
-    if (x->has_prev && !x->is_prev_forgotten && queue_session(q, &x->prev_id) != x)
+    if (x->has_prev && queue_session(q, &x->prev_id) != x)
         return "cannot be found by its previous id";
     return x->capacity <= session_capacity_limit(x->is_link)
                ? NULL
@@ -205,7 +205,7 @@ check_sessions(struct walk *walk)
                          q->next_session, text);
         if (!check_unacked(walk, x, &unacked))
             return false;
-        walk->prevs += x->has_prev && !x->is_prev_forgotten;
+        walk->prevs += x->has_prev;
         walk->counts.saved_sessions += x->is_saved;
     }
     return check_count(walk, "unacknowledged messages in sessions", unacked,

@@ -330,8 +330,6 @@ act_session(struct rig *rig, struct queue *q)
         record.session.credential = (struct credential){(uint32_t)rig->now_ms % 5, 1};
         rig_log(rig, &record);
         session_resume(rig->a, x, &record.session);
-        if (rig_random(rig, 2) == 0)
-            session_forget_prev(x);
     } else if (choice == 2) {
         record.type = RECORD_SESSION_CAPACITY;
         rig_log(rig, &record);

@@ -145,7 +145,7 @@ START_TEST(orders_of_a_follower_do_not_depend_on_durability_0)
 }
 END_TEST
 
-START_TEST(a_session_is_found_by_both_its_ids_until_one_is_forgotten)
+START_TEST(a_session_is_found_by_both_its_ids)
 {
     struct session *x = rig_session(&rig, q, 9);
     struct uuid first = x->id;
@@ -157,13 +157,6 @@ START_TEST(a_session_is_found_by_both_its_ids_until_one_is_forgotten)
     ck_assert_uint_eq(x->capacity, 4);
     ck_assert_ptr_eq(queue_session(q, &first), x);
     ck_assert_ptr_eq(queue_session(q, &second), x);
-    uint64_t digest = state_digest(rig.a);
-    session_forget_prev(x);
-    ck_assert_ptr_null(queue_session(q, &first));
-    ck_assert_ptr_eq(queue_session(q, &second), x);
-    ck_assert_uint_eq(state_digest(rig.a), digest);
-    session_set_capacity(rig.a, x, 5);
-    ck_assert_ptr_null(queue_session(q, &first));
     rig_check(rig.a);
 }
 END_TEST
@@ -406,7 +399,7 @@ suite_apply(void)
     tcase_add_test(tc, priority_precedes_time_but_a_delayed_message_blocks_nothing);
     tcase_add_test(tc, a_violated_invariant_is_described_with_its_values);
     tcase_add_test(tc, orders_of_a_follower_do_not_depend_on_durability_0);
-    tcase_add_test(tc, a_session_is_found_by_both_its_ids_until_one_is_forgotten);
+    tcase_add_test(tc, a_session_is_found_by_both_its_ids);
     tcase_add_test(tc, waiting_order_is_ready_time_then_order);
     tcase_add_test(tc, dropping_durability_0_removes_waiting_and_in_flight_messages);
     tcase_add_test(tc, the_digest_sees_every_replicated_change);

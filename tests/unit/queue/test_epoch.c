@@ -124,7 +124,7 @@ START_TEST(the_timeout_of_a_saved_session_restarts)
 }
 END_TEST
 
-START_TEST(a_forgotten_id_is_accepted_again)
+START_TEST(the_previous_id_of_a_session_survives_an_epoch)
 {
     struct session *x = session_with(1);
     struct uuid first = x->id;
@@ -135,8 +135,6 @@ START_TEST(a_forgotten_id_is_accepted_again)
     record.session.id = rig_id(&rig);
     record.session.capacity = 5;
     rig_apply(&rig, &record);
-    session_forget_prev(x);
-    ck_assert_ptr_null(queue_session(q, &first));
     epoch(1);
     ck_assert_ptr_eq(queue_session(q, &first), x);
 }
@@ -234,7 +232,7 @@ suite_epoch(void)
     tcase_add_test(tc, an_idle_session_is_saved_too);
     tcase_add_test(tc, the_leaders_messages_of_durability_0_stay_in_flight);
     tcase_add_test(tc, the_timeout_of_a_saved_session_restarts);
-    tcase_add_test(tc, a_forgotten_id_is_accepted_again);
+    tcase_add_test(tc, the_previous_id_of_a_session_survives_an_epoch);
     tcase_add_loop_test(
         tc, transferred_messages_survive_the_epoch_only_on_the_new_leader, 0, 2);
     tcase_add_test(tc, any_other_record_drops_transferred_messages);
