@@ -77,7 +77,7 @@ static void
 explain_filter(const struct subscription_options *options, struct api_request *request)
 {
     struct filter_error error = {.text = ""};
-    predicate_put(predicate_compile(options->language, options->filter, &error));
+    predicate_free(predicate_compile(options->language, options->filter, &error));
     bytes_put_text(&request->names, error.text);
 }
 

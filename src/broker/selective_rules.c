@@ -110,7 +110,7 @@ void
 selective_release(struct broker *b, struct predicate *selector)
 {
     b->selective.selector_bytes -= charged_bytes(selector);
-    predicate_put(selector);
+    predicate_free(selector);
 }
 
 void

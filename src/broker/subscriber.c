@@ -121,7 +121,7 @@ check(struct broker *b,
         (name_is_durable(name) || !temporary_is_owner(b, topic, &login->rpc)))
         return FAILURE_NOT_OWNER;
     struct predicate *p = predicate_compile(options->language, options->filter, NULL);
-    predicate_put(p);
+    predicate_free(p);
     return p == NULL ? FAILURE_TOPIC_FILTER : 0;
 }
 

@@ -124,7 +124,7 @@ set_options(const struct broker *b,
     uint64_t cost_bytes =
         SUBSCRIPTION_COST_BYTES + options->filter.size + options->notes.size +
         (options->language == FILTER_NONE ? 0 : predicate_size_bytes(predicate));
-    predicate_put(predicate);
+    predicate_free(predicate);
     uint64_t account = creator != NULL ? creator->account : fields->account;
     code = admit_bytes(
         b, excess_u64(cost_bytes, account == fields->account ? fields->cost_bytes : 0));

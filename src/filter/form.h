@@ -110,7 +110,6 @@ struct form_node {
 /* One allocation holds the nodes, then their texts, and then the source text. Matching
  * a small predicate therefore reads only a few cache lines. */
 struct predicate {
-    uint32_t refs;
     uint32_t texts_size;
     uint32_t source_size;
     enum filter_language language;

@@ -46,7 +46,6 @@ finish(struct builder *b, enum filter_language language, struct slice source)
     size_t nodes_size = root->count * sizeof *root;
     struct predicate *p =
         mem_alloc(sizeof *p + nodes_size + b->texts.size + source.size);
-    p->refs = 1;
     p->texts_size = (uint32_t)b->texts.size;
     p->source_size = (uint32_t)source.size;
     p->language = language;
@@ -75,19 +74,10 @@ predicate_compile(enum filter_language language,
     return p;
 }
 
-struct predicate *
-predicate_get(struct predicate *p)
-{
-    if (p != NULL)
-        p->refs++;
-    return p;
-}
-
 void
-predicate_put(struct predicate *p)
+predicate_free(struct predicate *p)
 {
-    if (p != NULL && --p->refs == 0)
-        mem_free(p);
+    mem_free(p);
 }
 
 enum filter_language

@@ -5,8 +5,7 @@
  * creates one view of the message (filter/view.h) and passes that view to
  * predicate_matches() for each predicate.
  *
- * A predicate is immutable and reference-counted. The count is not atomic, so each
- * predicate belongs to one thread. */
+ * A predicate is immutable and has one owner. */
 #ifndef HF_FILTER_PREDICATE_H
 #define HF_FILTER_PREDICATE_H
 
@@ -38,7 +37,7 @@ struct filter_error {
 
 struct predicate;
 
-/* Compiles a filter and returns a predicate with one reference. The predicate contains
+/* Compiles a filter and returns a predicate that the caller owns. The predicate contains
  * a copy of text. The language and the text may come from a client.
  *
  * Returns NULL if the filter is invalid, and stores the reason in ret_error unless
@@ -46,10 +45,8 @@ struct predicate;
 struct predicate *predicate_compile(enum filter_language language,
                                     struct slice text,
                                     struct filter_error *ret_error) MUST_USE;
-/* Adds a reference and returns p. Accepts NULL. */
-struct predicate *predicate_get(struct predicate *p);
-/* Releases a reference, and frees the predicate if it was the last. Accepts NULL. */
-void predicate_put(struct predicate *p);
+/* Frees the predicate. Accepts NULL. */
+void predicate_free(struct predicate *p);
 
 /* Returns the language from which p was compiled, or FILTER_NONE if p is NULL. */
 enum filter_language predicate_language(const struct predicate *p);

@@ -234,7 +234,7 @@ subscription_free(struct state *s, struct subscription *sub)
 {
     if (sub == NULL)
         return;
-    predicate_put(sub->predicate);
+    predicate_free(sub->predicate);
     tenant_put(s, sub->tenant);
     mem_free(sub);
 }

@@ -44,7 +44,7 @@ check_negation(const struct predicate *p, struct message_source source)
     if (negation != NULL && match_once(negation, source, &is_exhausted) &&
         !is_exhausted)
         require(!match_once(p, source, &is_exhausted) || is_exhausted);
-    predicate_put(negation);
+    predicate_free(negation);
     bytes_fini(&text);
 }
 
@@ -107,6 +107,6 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     require(slice_equal(predicate_text(p), slice_of(data + 1, text_size)));
     match(p, data[0] >> 2 & 3, slice_of(message, (size_t)(end - message)));
-    predicate_put(p);
+    predicate_free(p);
     return 0;
 }

@@ -180,7 +180,7 @@ check_filter(struct command *command, const struct subscription_options *options
     struct predicate *predicate =
         predicate_compile(options->language, options->filter, &error);
     bool is_valid = predicate != NULL;
-    predicate_put(predicate);
+    predicate_free(predicate);
     if (!is_valid && options->language == FILTER_LABELS)
         command_refuse(
             command, FAILURE_TOPIC_FILTER,

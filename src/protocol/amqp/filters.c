@@ -84,7 +84,7 @@ amqp_filters_check(const struct amqp_filters *filters,
         predicate_compile(FILTER_JMS_SELECTOR, filters->selector, storage);
     if (p == NULL)
         return AMQP_ERROR_OF("invalid-field", storage->text);
-    predicate_put(p);
+    predicate_free(p);
     return AMQP_NO_ERROR;
 }
 

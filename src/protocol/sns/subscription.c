@@ -130,7 +130,7 @@ check_policy(struct sns_exchange *e,
         return sns_fail(e, SNS_PARAMETER, "%s%s", reason_prefix, error.text);
     if (predicate_is_empty(p))
         s->policy = slice_of(NULL, 0);
-    predicate_put(p);
+    predicate_free(p);
     return true;
 }
 

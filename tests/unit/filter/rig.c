@@ -57,6 +57,6 @@ matches(enum filter_language language, const char *text, struct message_source m
     bool is_match = predicate_matches(p, &view);
     ck_assert(!view.is_exhausted);
     filter_view_fini(&view);
-    predicate_put(p);
+    predicate_free(p);
     return is_match;
 }

@@ -15,7 +15,7 @@ check(enum filter_language language, struct bytes *text, const char *expected)
                                    : p == NULL && strstr(error.text, expected) != NULL,
                   "expected <%s>, got <%s>", expected == NULL ? "" : expected,
                   error.text);
-    predicate_put(p);
+    predicate_free(p);
     bytes_fini(text);
 }
 
@@ -182,18 +182,17 @@ START_TEST(invalid_labels_are_rejected)
 }
 END_TEST
 
-START_TEST(predicate_keeps_its_source_until_the_last_reference_is_released)
+START_TEST(predicate_keeps_its_source)
 {
     struct predicate *p = compiled(FILTER_SNS_BODY, "{ 'a': [1] }");
-    predicate_put(predicate_get(p));
     ck_assert(slice_equal(predicate_text(p), slice_from_text("{ \"a\": [1] }")));
     ck_assert_int_eq(predicate_language(p), FILTER_SNS_BODY);
     ck_assert_uint_gt(predicate_size_bytes(p), predicate_text(p).size);
     ck_assert(!predicate_is_empty(p));
-    predicate_put(p);
+    predicate_free(p);
     p = compiled(FILTER_SNS_BODY, " {} ");
     ck_assert(predicate_is_empty(p) && predicate_is_empty(NULL));
-    predicate_put(p);
+    predicate_free(p);
 }
 END_TEST
 
@@ -210,7 +209,7 @@ compile_suite(void)
     tcase_add_test(tc, wildcard_points_are_limited);
     tcase_add_test(tc, size_and_depth_are_limited);
     tcase_add_test(tc, invalid_labels_are_rejected);
-    tcase_add_test(tc, predicate_keeps_its_source_until_the_last_reference_is_released);
+    tcase_add_test(tc, predicate_keeps_its_source);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -183,7 +183,7 @@ selects(struct slice selector, struct message_source message)
     bool is_match = predicate_matches(p, &view);
     ck_assert(!view.is_exhausted);
     filter_view_fini(&view);
-    predicate_put(p);
+    predicate_free(p);
     return is_match;
 }
 
@@ -228,7 +228,7 @@ START_TEST(selector_of_white_space_is_empty)
 {
     struct predicate *p = compile(BYTES(" \t\r\n\f"));
     ck_assert(predicate_is_empty(p));
-    predicate_put(p);
+    predicate_free(p);
 }
 END_TEST
 
@@ -383,7 +383,7 @@ START_TEST(like_with_quadratic_work_reaches_the_limit)
     ck_assert(predicate_matches(p, &view) && view.is_exhausted);
     ck_assert_uint_lt(view.steps, FILTER_STEPS_MAX + 100);
     filter_view_fini(&view);
-    predicate_put(p);
+    predicate_free(p);
     bytes_fini(&text);
     bytes_fini(&selector);
 }

@@ -19,7 +19,7 @@ evaluations(const char *policy, struct bytes *body, unsigned count)
     ck_assert(view.is_exhausted == (done < count));
     ck_assert(predicate_matches(p, &view) || done == count);
     filter_view_fini(&view);
-    predicate_put(p);
+    predicate_free(p);
     bytes_fini(&storage);
     bytes_fini(body);
     return done;
