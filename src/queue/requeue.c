@@ -196,8 +196,12 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     /* A delivery that ended because a node was lost must not count towards max-deliveries.
      * node_losses normally offsets it. If node_losses cannot grow any further, subtract the
      * delivery instead. */
-    position.deliveries -=
+    bool must_subtract =
         !counts || (how->is_node_loss && m->delivery.node_losses == UINT8_MAX);
+    /* message_extend() reinstates a lease without counting a delivery, so the message may
+     * have no delivery in this queue that can be subtracted. */
+    if (must_subtract && message_own_deliveries(m) > 0)
+        position.deliveries--;
     if (how->is_retry && position.delivery.retries < LIMIT_RETRIES)
         position.delivery.retries++;
     count_loss(&position.delivery, how);

@@ -3,6 +3,7 @@
 #include "queue/state.h"
 
 #include "queue/dedup.h"
+#include "queue/message_history.h"
 #include "queue/waiting.h"
 #include "rig.h"
 #include "suites.h"
@@ -157,6 +158,23 @@ START_TEST(a_session_is_found_by_both_its_ids)
     ck_assert_uint_eq(x->capacity, 4);
     ck_assert_ptr_eq(queue_session(q, &first), x);
     ck_assert_ptr_eq(queue_session(q, &second), x);
+    rig_check(rig.a);
+}
+END_TEST
+
+START_TEST(a_reinstated_lease_does_not_make_the_delivery_count_negative)
+{
+    struct message *m = rig_publish(&rig, q, 1, "x");
+    struct record_lease lease = {.id = m->id, .lease = 1, .until_ms = rig.now_ms + 9};
+    message_lease(rig.a, m, &lease, rig.now_ms);
+    for (int i = 0; i < 2; i++) {
+        struct requeue how = rig_requeue(&rig, q);
+        how.is_unseen = true;
+        how.kind = MSG_HISTORY_RELEASED;
+        message_requeue(rig.a, m, &how);
+        ck_assert_uint_eq(m->deliveries, 0);
+        message_extend(rig.a, m, &lease);
+    }
     rig_check(rig.a);
 }
 END_TEST
@@ -400,6 +418,7 @@ suite_apply(void)
     tcase_add_test(tc, a_violated_invariant_is_described_with_its_values);
     tcase_add_test(tc, orders_of_a_follower_do_not_depend_on_durability_0);
     tcase_add_test(tc, a_session_is_found_by_both_its_ids);
+    tcase_add_test(tc, a_reinstated_lease_does_not_make_the_delivery_count_negative);
     tcase_add_test(tc, waiting_order_is_ready_time_then_order);
     tcase_add_test(tc, dropping_durability_0_removes_waiting_and_in_flight_messages);
     tcase_add_test(tc, the_digest_sees_every_replicated_change);
