@@ -407,8 +407,7 @@ needed_from_ms(struct exporter *e, const struct subscription *sub)
 /* Writes a subscription. If a queue is exported, its subscription catches up from the
  * topic's archive after the import. If a topic is exported, the subscribed queues have
  * already received its messages, so their subscriptions start at the end of the archive. The
- * exception is a subscription that had fallen behind, which catches up unless the topic is
- * renamed. */
+ * exception is a subscription that had fallen behind, which catches up. */
 static void
 put_binding(struct exporter *e, const struct subscription *sub)
 {
@@ -416,19 +415,22 @@ put_binding(struct exporter *e, const struct subscription *sub)
                                  .name = name_of(e, sub->topic->number),
                                  .binding = sub->fields};
     bool is_of_topic = sub->topic == e->queues[0];
-    bool may_catch_up =
-        !is_of_topic || (sub->fields.position.is_behind && !is_renamed(e));
+    bool may_catch_up = !is_of_topic || sub->fields.position.is_behind;
     if (!is_of_topic)
         frame.binding.queue = slice_from_text(e->names[0]);
     frame.binding.position.from_ms = may_catch_up ? needed_from_ms(e, sub) : 0;
     put_frame(e, &frame);
 }
 
+/* Writes the links between the exported queue or topic and other queues and topics. A renamed topic
+ * gets no subscriptions, and a renamed queue receives no dead letters, because the other queues
+ * must stay linked to the original only. */
 static void
 put_references(struct exporter *e)
 {
     const struct queue *q = e->queues[0];
-    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++)
+    bool has_subscriptions = q->topic != NULL && !is_renamed(e);
+    for (uint32_t i = 0; has_subscriptions && i < q->topic->subscription_count; i++)
         put_binding(e, q->topic->subscriptions[i]);
     for (const struct subscription *sub =
              subscription_first_of(e->state, slice_from_text(q->name));

@@ -444,7 +444,18 @@ add_archived(struct import *x, const struct record_publish *archived)
     return 0;
 }
 
-/* A binding whose other end is missing, or that the topic cannot accept, is skipped with a note. */
+/* Returns true if `topic`, which may be NULL, is being imported and still lacks its first position
+ * or a part of its archive. That import would fail if the topic got a subscription now. */
+static bool
+awaits_archive(const struct queue *topic)
+{
+    const struct queue_task *task =
+        topic == NULL || topic->topic == NULL ? NULL : task_running(topic, TASK_IMPORT);
+    return task != NULL && (task->cursor.position == 0 || task->moved < task->total);
+}
+
+/* A binding whose other end is missing, or that the topic cannot accept, is skipped with a note.
+ * Returns FAILURE_NOT_NOW if the binding must wait for the import of its topic. */
 static unsigned
 add_binding(struct import *x, const struct import_frame *frame)
 {
@@ -455,8 +466,10 @@ add_binding(struct import *x, const struct import_frame *frame)
                      q->topic != NULL ? frame->name : queue) ||
         !operate_is_queue_name(queue) || !utf8_is_valid(topic))
         return FAILURE_IMPORT_DATA;
-    unsigned code = topics_import_binding(
-        x->b, state_queue_by_name(x->b->state, frame->name), &frame->binding);
+    const struct queue *to = state_queue_by_name(x->b->state, frame->name);
+    if (to != q && awaits_archive(to))
+        return FAILURE_NOT_NOW;
+    unsigned code = topics_import_binding(x->b, to, &frame->binding);
     if (code == FAILURE_NO_MEMORY || code == FAILURE_NO_DISK_SPACE)
         return code;
     if (code != 0 && code != FAILURE_BOUND)

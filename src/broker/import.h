@@ -35,8 +35,9 @@ struct import_progress {
     /* The offset at which the next write must start. It is greater than `offset` while the
      * leader has received only the first part of a frame. */
     uint64_t next_offset;
-    /* The error code of the limit that has stopped the write early, or 0. The client should
-     * retry after a pause. */
+    /* The error code of the limit that has stopped the write early, or 0. The code is
+     * FAILURE_NOT_NOW if the write waits for the import of a topic. The client should retry after
+     * a pause. */
     unsigned waits_for;
     /* Lines of text about references that the import could not restore. */
     struct bytes notes;

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "queue/backlog_internal.h"
 #include "queue/envelope.h"
+#include "queue/import.h"
 #include "queue/move.h"
 #include "queue/undo_records.h"
 
@@ -491,7 +492,8 @@ static bool
 claim_id(const struct queue *q, struct message *stored)
 {
     const struct message *resident = queue_message(q, &stored->id);
-    if (resident != NULL &&
+    /* IMPORT_MISSING_QUEUE can stand for a different queue in each message. */
+    if (resident != NULL && stored->delivery.source_queue != IMPORT_MISSING_QUEUE &&
         resident->delivery.source_queue == stored->delivery.source_queue)
         return false;
     uint8_t *random_bits = stored->id.b + SUBSCRIPTION_MASK_AT;

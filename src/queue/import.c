@@ -227,7 +227,9 @@ import_frame_put(struct bytes *out, const struct import_frame *frame)
 }
 
 /* Decodes an IMPORT_MESSAGE frame, and returns false if it is invalid. A corrupt body is
- * accepted only if the message was dead-lettered as corrupt (DEAD_DAMAGED). */
+ * accepted only if the message was dead-lettered as corrupt (DEAD_DAMAGED). The delivery count
+ * must have space to grow, because a snapshot cannot be loaded if that count has wrapped around to
+ * a value below delivery.deliveries_before. */
 static bool
 get_message(struct reader *r, struct import_frame *frame)
 {
@@ -237,6 +239,7 @@ get_message(struct reader *r, struct import_frame *frame)
     return !r->bad && frame->message.queue < 2 &&
            stored_message_decode(read_slice(r, reader_left(r)), frame->message.segment,
                                  stored) == ST_OK &&
+           stored->message.deliveries <= INT32_MAX &&
            (stored->message.dead_reason == DEAD_DAMAGED ||
             stored_message_is_intact(stored));
 }

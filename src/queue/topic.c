@@ -73,7 +73,10 @@ topic_next_location(const struct queue *q, uint64_t received_ms)
     uint64_t max_bytes = q->settings[SETTING_ARCHIVE_MAX_BYTES];
     if (max_bytes == 0)
         return (struct archive_location){.is_archived = false};
-    if (last == NULL || last->size_bytes >= ARCHIVE_SEGMENT_BYTES ||
+    /* topic_undo() restores a segment's last_ms from the topic's last_ms. A message may therefore
+     * continue a segment only if the two are equal, which topic_set_position() can change. */
+    if (last == NULL || last->last_ms != t->last_ms ||
+        last->size_bytes >= ARCHIVE_SEGMENT_BYTES ||
         last->size_bytes >= max_bytes / SEGMENTS_MIN ||
         last->first_ms / HOUR_MS != received_ms / HOUR_MS ||
         last->start.sequence + last->count != t->end.sequence)
@@ -238,8 +241,8 @@ topic_record_damage(struct topic *t, const struct record_publish *publish)
 bool
 topic_position_fits(const struct topic *t, const struct record_topic_position *position)
 {
-    return t != NULL && t->subscription_count == 0 &&
-           (t->first == t->count ||
+    return t != NULL &&
+           ((t->first == t->count && t->subscription_count == 0) ||
             (position->sequence >= t->end.sequence && position->last_ms >= t->last_ms));
 }
 

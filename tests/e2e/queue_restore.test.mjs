@@ -134,6 +134,9 @@ test("a topic returns with its archive and bindings, and a subscription catches 
   assert.equal((await bindings(topic)).length, 2);
   assert.equal((await t.show("gone.dlq")).kind, "dlq");
   assert.deepEqual(byKey(await t.consume("gone", 22)), byKey(numbered(22)));
+
+  await t.json(`topic restore ${topic} ${file} --as copy`);
+  assert.deepEqual(await bindings("copy"), []);
 });
 
 test("only an administrator of the cluster can restore, also under a new name and over the admin port", async () => {

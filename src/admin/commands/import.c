@@ -32,7 +32,12 @@ reply(struct command *command, unsigned code, struct import_progress *p)
     json_put_u64(&w, "total", p->total);
     json_put_u64(&w, "offset", p->offset);
     json_put_u64(&w, "next_offset", p->next_offset);
-    if (p->waits_for != 0)
+    if (p->waits_for == FAILURE_NOT_NOW)
+        json_put_string(
+            &w, "waits_for",
+            "A topic to which the queue subscribes is still being restored. "
+            "Finish or cancel that restore (see 'task list').");
+    else if (p->waits_for != 0)
         json_put_string(&w, "waits_for", failure_text(p->waits_for));
     json_object_end(&w);
     if (utf8_is_valid(slice_of(p->notes.data, p->notes.size)))

@@ -16,6 +16,7 @@ Suite *suite_corrupt(void);
 Suite *suite_disk_space(void);
 Suite *suite_entry_size(void);
 Suite *suite_ids(void);
+Suite *suite_import(void);
 Suite *suite_keys(void);
 Suite *suite_link(void);
 Suite *suite_nodes(void);

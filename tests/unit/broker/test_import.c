@@ -1,0 +1,385 @@
+/* Tests how the leader imports a queue or topic (broker/import.h). */
+#include "base/crc32c.h"
+#include "broker/import.h"
+#include "broker/internal.h"
+#include "queue/format_version.h"
+#include "queue/producer.h"
+#include "queue/subscription.h"
+#include "queue/topic.h"
+#include "tests/unit/broker/news.h"
+#include "tests/unit/broker/suites.h"
+
+#define TOPIC   TOPIC_NAME_PREFIX "news"
+/* The time of the imported data, which is at the start of an hour. */
+#define PAST_MS (WORLD_WALL_MS - HOUR_MS)
+
+/* The frames of one import, and the progress that the leader has last reported. */
+struct stream {
+    struct bytes frames;
+    struct import_progress progress;
+};
+
+static struct news n;
+static struct world *const w = &n.w;
+static struct stream queue; /* The import of the queue "demo". */
+static struct stream topic; /* The import of the topic "news". */
+
+static void
+setup(void)
+{
+    uint64_t batch;
+    memset(&n, 0, sizeof n);
+    queue = topic = (struct stream){.frames = {0}};
+    fixture_begin(w);
+    ck_assert_int_eq(broker_delete_queue(w->b, slice_from_text("demo"), &batch), ST_OK);
+    world_commit(w);
+}
+
+static void
+teardown(void)
+{
+    (void)news_check_snapshot(&n);
+    fixture_end(w);
+    bytes_fini(&queue.frames);
+    bytes_fini(&queue.progress.notes);
+    bytes_fini(&topic.frames);
+    bytes_fini(&topic.progress.notes);
+}
+
+/* --- Commands --- */
+
+static void
+begin(struct stream *s, uint64_t messages)
+{
+    struct import_header header = {.format_version = FORMAT_VERSION_FIRST, .count = 1};
+    struct import_queue *q = &header.queues[0];
+    struct queue_spec spec;
+    struct bytes out = {0};
+    world_spec(&spec, s == &topic ? TOPIC : "demo");
+    q->create.name = spec.name;
+    q->messages = messages;
+    memcpy(q->create.settings, spec.settings, sizeof spec.settings);
+    memcpy(q->create.logins, spec.logins, sizeof spec.logins);
+    import_header_put(&out, &header);
+    ck_assert_uint_eq(
+        broker_import_begin(w->b, slice_of(out.data, out.size), &s->progress), 0);
+    bytes_fini(&out);
+    world_commit(w);
+}
+
+/* Sends the frames that the leader has not yet accepted, without committing them. Returns the
+ * result code. */
+static unsigned
+send_frames(struct stream *s)
+{
+    struct uuid task = s->progress.task;
+    size_t at = (size_t)s->progress.next_offset;
+    return broker_import_write(w->b, &task, at,
+                               slice_of(s->frames.data + at, s->frames.size - at),
+                               &s->progress);
+}
+
+/* Sends and commits the remaining frames, which the leader must accept. */
+static void
+flush(struct stream *s)
+{
+    ck_assert_uint_eq(send_frames(s), 0);
+    ck_assert_uint_eq(s->progress.offset, s->frames.size);
+    world_commit(w);
+}
+
+static void
+finish(struct stream *s)
+{
+    struct uuid task = s->progress.task;
+    flush(s);
+    ck_assert_uint_eq(broker_import_finish(w->b, &task, s->frames.size, &s->progress),
+                      0);
+    world_commit(w);
+}
+
+/* --- Frames --- */
+
+static struct uuid
+id_of(uint16_t number)
+{
+    return uuid7_make(PAST_MS, number, number);
+}
+
+static struct message_fields
+fields_of_empty_body(uint64_t received_ms)
+{
+    struct message_fields fields = message_fields_default();
+    fields.received_ms = received_ms;
+    fields.body_crc = crc32c(0, "", 0);
+    return fields;
+}
+
+/* Appends a waiting message with the id and the delivery details of `m`. */
+static void
+put_message(struct message m)
+{
+    struct queue source = {.number = 1};
+    struct bytes stored = {0};
+    struct import_frame frame = {.type = IMPORT_MESSAGE};
+    m.fields = fields_of_empty_body(PAST_MS);
+    m.ready_ms = PAST_MS;
+    m.queue = &source;
+    m.body = blob_copy(slice_from_text(""));
+    m.state = MESSAGE_WAITING;
+    (void)stored_message_put(&stored, &m, 0, 0, 0);
+    frame.message.stored.encoded = slice_of(stored.data, stored.size);
+    import_frame_put(&queue.frames, &frame);
+    bytes_fini(&stored);
+    blob_put(m.body);
+}
+
+static void
+put_position(uint64_t sequence, uint64_t last_ms)
+{
+    import_frame_put(&topic.frames,
+                     &(struct import_frame){.type = IMPORT_POSITION,
+                                            .position = {sequence, last_ms, PAST_MS}});
+}
+
+static void
+put_archived(uint64_t sequence, uint16_t id_number, uint64_t received_ms)
+{
+    uint8_t envelope[ENVELOPE_HEADER_BYTES] = {0};
+    struct bytes encoded = {0};
+    struct import_frame frame = {.type = IMPORT_ARCHIVED};
+    struct record record = {.type = RECORD_PUBLISH,
+                            .queue = 1,
+                            .publish = {.id = id_of(id_number),
+                                        .fields = fields_of_empty_body(received_ms),
+                                        .envelope = slice_of(envelope, sizeof envelope),
+                                        .location.is_archived = true}};
+    put_u64(envelope, sequence);
+    record.publish.fields.envelope_size = sizeof envelope;
+    entry_begin(&encoded, 0);
+    entry_add(&encoded, &record);
+    frame.archived.encoded =
+        slice_of(encoded.data + ENTRY_HEADER_BYTES, encoded.size - ENTRY_HEADER_BYTES);
+    import_frame_put(&topic.frames, &frame);
+    bytes_fini(&encoded);
+}
+
+/* Appends a subscription of "demo" to "news" that needs the messages from from_ms on. */
+static void
+put_binding(uint64_t from_ms)
+{
+    import_frame_put(&queue.frames, &(struct import_frame){
+                                        .type = IMPORT_BINDING,
+                                        .name = slice_from_text(TOPIC),
+                                        .binding = {.queue = slice_from_text("demo"),
+                                                    .id.b[UUID_SIZE - 1] = 1,
+                                                    .position.from_ms = from_ms}});
+}
+
+/* --- Messages --- */
+
+START_TEST(a_delivery_count_that_could_overflow_is_rejected)
+{
+    begin(&queue, 1);
+    put_message((struct message){
+        .id = id_of(1), .deliveries = UINT32_MAX, .delivery.deliveries_before = 1});
+    ck_assert_uint_eq(send_frames(&queue), FAILURE_IMPORT_DATA);
+}
+END_TEST
+
+START_TEST(an_imported_lease_number_can_wrap_around)
+{
+    begin(&queue, 1);
+    put_message((struct message){.id = id_of(1), .delivery.lease = UINT32_MAX});
+    finish(&queue);
+    struct api_receipt_handle handle = receive(w);
+    ck_assert_uint_eq(delete_message(w, &handle), 0);
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 0);
+}
+END_TEST
+
+/* Two subscribed queues can dead-letter their copies of one topic message into the same queue. */
+START_TEST(dead_letters_with_one_id_from_two_missing_queues_both_return)
+{
+    begin(&queue, 2);
+    put_message((struct message){.id = id_of(1), .delivery.source_queue = 7});
+    put_message((struct message){.id = id_of(1), .delivery.source_queue = 8});
+    finish(&queue);
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 2);
+}
+END_TEST
+
+START_TEST(an_import_waits_while_the_node_is_full)
+{
+    static const unsigned codes[] = {FAILURE_NO_DISK_SPACE, FAILURE_NO_MEMORY};
+    bool *is_full = _i == 0 ? &w->b->is_full : &w->b->has_memory_pressure;
+    begin(&queue, 1);
+    put_message((struct message){.id = id_of(1)});
+    *is_full = true;
+    ck_assert_uint_eq(send_frames(&queue), 0);
+    ck_assert_uint_eq(queue.progress.waits_for, codes[_i]);
+    ck_assert_uint_eq(queue.progress.next_offset, 0);
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 0);
+    *is_full = false;
+    finish(&queue);
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 1);
+}
+END_TEST
+
+/* Sends a request, commits it, and returns the id in its successful reply. */
+static struct uuid
+id_in_reply(struct request *r)
+{
+    struct mail_list outgoing = {NULL, NULL};
+    enum rpc_kind kind = r->rpc.kind;
+    struct uuid id = {{0}};
+    if (kind == RPC_LOGIN)
+        world_log_in(w, r, true);
+    else
+        world_send(w, r);
+    world_commit(w);
+    for (struct rpc_msg *rpc; (rpc = world_rpc(w, &outgoing)) != NULL; rpc_free(rpc)) {
+        if (rpc->kind != kind)
+            continue;
+        ck_assert_uint_eq(CONTAINER_OF(rpc, struct request, rpc)->reply.code, 0);
+        id = CONTAINER_OF(rpc, struct request, rpc)->reply.id;
+    }
+    return id;
+}
+
+static bool
+publish_returns_id(uint64_t seq, const char *dedup, struct uuid expected)
+{
+    struct request *r = world_request(RPC_PUBLISH, 1);
+    struct publish_parts parts = {.body = slice_from_text("x"),
+                                  .dedup = slice_from_text(dedup)};
+    r->publish.fields = message_fields_default();
+    r->publish.producer.seq = seq;
+    ck_assert(publish_set_parts(&r->publish, &parts));
+    struct uuid id = id_in_reply(r);
+    return uuid_compare(&id, &expected) == 0;
+}
+
+START_TEST(a_retry_of_an_imported_publish_is_a_duplicate)
+{
+    struct uuid producer = id_of(9);
+    uint64_t now_ms = w->b->clock.time_ms;
+    const struct import_frame frames[] = {
+        {.type = IMPORT_PUBLISHED,
+         .published = {.id = id_of(1),
+                       .received_ms = now_ms,
+                       .dedup = slice_from_text("once")}},
+        {.type = IMPORT_PRODUCER, .producer = {producer, 1, now_ms, 4, 0}},
+        {.type = IMPORT_PUBLISHED,
+         .published = {.id = id_of(2),
+                       .received_ms = now_ms,
+                       .producer = uuid7_sequence(&producer),
+                       .seq = 5}},
+    };
+    begin(&queue, 0);
+    for (size_t i = 0; i < sizeof frames / sizeof frames[0]; i++)
+        import_frame_put(&queue.frames, &frames[i]);
+    finish(&queue);
+    if (_i == 1)
+        world_fail_over(w);
+    struct request *login = world_login(w, 1, ROLE_PUBLISHER);
+    login->login->has_producer = true;
+    login->login->producer_id = producer;
+    (void)id_in_reply(login);
+    ck_assert(publish_returns_id(0, "once", id_of(1)));
+    ck_assert(publish_returns_id(5, "", id_of(2)));
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 0);
+    ck_assert(!publish_returns_id(6, "", id_of(2)));
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 1);
+}
+END_TEST
+
+/* --- Topics --- */
+
+START_TEST(a_topic_message_follows_the_imported_messages_after_a_failover)
+{
+    ck_assert_uint_eq(news_create_topic(&n), 0);
+    begin(&queue, 2);
+    put_binding(0);
+    flush(&queue);
+    world_fail_over(w);
+    news_publish_many(&n, 1);
+    put_message((struct message){.id = id_of(1)});
+    put_message((struct message){.id = id_of(2)});
+    finish(&queue);
+    for (uint64_t order = 1; order <= 3; order++) {
+        struct api_receipt_handle handle = receive(w);
+        ck_assert_uint_eq(queue_message(world_queue(w), &handle.id)->order, order);
+    }
+}
+END_TEST
+
+START_TEST(a_position_and_an_archived_message_roll_back_exactly)
+{
+    begin(&topic, 2);
+    put_position(1, PAST_MS);
+    put_archived(1, 1, PAST_MS);
+    flush(&topic);
+    put_position(2, PAST_MS + 10);
+    put_archived(2, 2, PAST_MS + 10);
+    ck_assert_uint_eq(send_frames(&topic), 0);
+    world_fail_over(w);
+    ck_assert_pstr_eq(world_check(w), NULL);
+}
+END_TEST
+
+START_TEST(an_archive_that_repeats_an_id_delivers_both_messages)
+{
+    begin(&topic, 3);
+    put_position(1, PAST_MS);
+    put_archived(1, 1, PAST_MS);
+    put_archived(2, 2, PAST_MS);
+    put_archived(3, 1, PAST_MS);
+    finish(&topic);
+    begin(&queue, 0);
+    put_binding(PAST_MS);
+    finish(&queue);
+    ck_assert_str_eq(news_consume(&n), "1 2 3");
+}
+END_TEST
+
+/* The queue sends its binding after the first _i frames of the topic. */
+START_TEST(a_queue_and_its_topic_can_be_imported_at_the_same_time)
+{
+    begin(&topic, 1);
+    begin(&queue, 0);
+    put_binding(PAST_MS);
+    for (int frame = 0; frame < 3; frame++) {
+        if (frame == _i)
+            ck_assert_uint_eq(send_frames(&queue), 0);
+        if (frame == 1)
+            put_archived(1, 1, PAST_MS);
+        else
+            put_position(frame == 0 ? 1 : 2, PAST_MS);
+        flush(&topic);
+    }
+    finish(&topic);
+    finish(&queue);
+    ck_assert_str_eq(news_consume(&n), "1");
+}
+END_TEST
+
+Suite *
+suite_import(void)
+{
+    Suite *suite = suite_create("import");
+    TCase *tc = tcase_create("import");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_test(tc, a_delivery_count_that_could_overflow_is_rejected);
+    tcase_add_test(tc, an_imported_lease_number_can_wrap_around);
+    tcase_add_test(tc, dead_letters_with_one_id_from_two_missing_queues_both_return);
+    tcase_add_loop_test(tc, an_import_waits_while_the_node_is_full, 0, 2);
+    tcase_add_loop_test(tc, a_retry_of_an_imported_publish_is_a_duplicate, 0, 2);
+    tcase_add_test(tc, a_topic_message_follows_the_imported_messages_after_a_failover);
+    tcase_add_test(tc, a_position_and_an_archived_message_roll_back_exactly);
+    tcase_add_test(tc, an_archive_that_repeats_an_id_delivers_both_messages);
+    tcase_add_loop_test(tc, a_queue_and_its_topic_can_be_imported_at_the_same_time, 0,
+                        3);
+    suite_add_tcase(suite, tc);
+    return suite;
+}
