@@ -388,8 +388,11 @@ needed_from_ms(struct exporter *e, const struct subscription *sub)
     const struct subscription_position *position = &sub->fields.position;
     const struct topic *t = sub->topic->topic;
     struct record_publish publish;
+    /* An open topic may have accepted more messages at last_ms after the backup, so the
+     * subscription must read that millisecond again. A fenced topic has accepted none. */
     if (!position->is_behind || position->cursor.position == t->end.position)
-        return max_u64(e->state->timestamp_ms, t->last_ms);
+        return max_u64(e->state->timestamp_ms,
+                       t->last_ms + (queue_is_fenced(sub->topic) ? 1 : 0));
     const struct archive_segment *segment =
         topic_segment_at(t, position->cursor.position);
     uint64_t from_ms = segment == NULL ? t->since_ms : segment->first_ms;

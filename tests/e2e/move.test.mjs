@@ -29,14 +29,16 @@ function fails({ status, stderr }, text) {
   assert.match(stderr, text);
 }
 
-/** Sends "queue fence", which holdfastctl does not offer, to a control socket. Returns the JSON of the reply. */
-async function sendFence(cluster, ...args) {
+/** Sends a command that holdfastctl does not offer to a control socket. Returns the JSON of the reply. */
+async function send(cluster, ...argv) {
   const socket = connect(cluster.info.nodes[0].socket);
-  socket.write(`${JSON.stringify({ argv: ["queue", "fence", ...args] })}\n`);
+  socket.write(`${JSON.stringify({ argv })}\n`);
   const [line] = await once(createInterface(socket), "line").finally(() => socket.destroy());
   assert.equal(JSON.parse(line).exit, 0, line);
   return JSON.parse(line).json;
 }
+
+const sendFence = (cluster, ...args) => send(cluster, "queue", "fence", ...args);
 
 /** Takes a move through the phases, as a command does that is then interrupted. */
 async function fence(name, ...phases) {
@@ -135,4 +137,24 @@ test("a topic moves with its subscribed queues, their dead letters and their acc
   assert.equal(show(target, "news-bound").messages, 3);
   succeeds(move("topic", "news"));
   succeeds(ctl("queue", "delete", "news-own", "--yes"));
+});
+
+test("a moved topic does not repeat the messages that it accepted at the time of the backup", async () => {
+  // An import sets the topic's clock ten minutes ahead, so that no message is older than the backup.
+  const file = join(source.dir, "template.backup");
+  source.ctl(1, "topic", "create", "template");
+  succeeds(ctl("backup", file));
+  const stream = spawnSync(program("server", "holdfastd"), ["--backup-export", file, "--queue", "topics/template", "--as", "late"]).stdout;
+  const position = stream.subarray(5 + stream.readUInt32LE(1));
+  position.writeBigUInt64LE(BigInt(Date.now() + 600000), position.length - 16);
+  const { task } = await send(source, "import", "begin", stream.subarray(0, -position.length).toString("base64"));
+  await send(source, "import", "write", task, "0", position.toString("base64"));
+  await send(source, "import", "finish", task, String(position.length));
+
+  source.ctl(1, "subscription", "create", "late-own", "--topic", "late");
+  assert.equal(outcome(await sqs(source, "SendMessage", "late", { MessageBody: "old" })), "200");
+  succeeds(ctl("msg", "purge", "--queue", "late-own", "--yes"));
+  succeeds(move("topic", "late"));
+  await until(() => target.ctl(1, "subscription", "list", "--topic", "late").subscriptions[0].state === "live");
+  assert.equal(show(target, "late-own").messages, 0);
 });
