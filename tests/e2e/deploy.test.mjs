@@ -166,6 +166,23 @@ test("rolling succeeds only if every node was restarted with the installed versi
   assert.match(twice.stdout, /1: already runs version \S+\n/);
 });
 
+/** Runs a dry run of deploy/rolling against nodes that all claim to be the leader. A node's name is its id and a suffix. */
+const rollingLeaders = (...nodes) => run(join(root, "deploy/rolling"), ["--dry-run", "--via", "env N={} sh -c",
+  "--ctl", `printf '{"node":%.1s,"role":"leader","leader":1,"ready":true}' $N; :`, ...nodes]);
+
+test("rolling skips no node if the leader changes during its checks", () => {
+  assert.equal(rollingLeaders("1", "2", "3").stdout, "order: 1 2 3\n");
+});
+
+test("rolling rejects two names of one node, and a name that could add arguments or commands", () => {
+  assert.match(rollingLeaders("1", "2", "1.example.net").stderr, /1 and 1.example.net are both node 1/);
+  for (const name of ["1 -oProxyCommand=id", "1;id", "1$(id)", "1\n", ""]) {
+    const result = rollingLeaders(name);
+    assert.equal(result.status, 2, name);
+    assert.match(result.stderr, /is not a valid node/);
+  }
+});
+
 const localCluster = (...args) => run(join(root, "deploy/local-cluster"), [...args, "--dir", cluster.dir]);
 
 test("the pid file contains only the process id", () => {
