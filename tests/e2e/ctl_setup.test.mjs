@@ -95,6 +95,7 @@ test("create rejects bad hosts and never takes over a directory or a context", (
   rejects(create("a;reboot"), /not a valid host/);
   rejects(create("a", "b", "A"), /A is listed twice/);
   rejects(create("::1", "0::1", "127.0.0.1"), /have the same address/);
+  for (const host of ["localhost", "127.0.1.1", "::1", "0.0.0.0"]) rejects(create("192.0.2.1", host, "192.0.2.2"), /other nodes cannot reach/);
   rejects([...CREATE, "--dns", "a/b"], /a\/b: correct --dns/);
   write("full/file", "");
   rejects([...CREATE, "--dir", "full"], /not an empty directory/);
@@ -113,7 +114,9 @@ test("install rejects a wrong bundle, an expired certificate and existing data",
   rejects(install(a, bundle(b)), /for node 2 .* this machine is node 1/);
   rejects(install(a, bundle("192.0.2.1", "other")), /for another cluster/);
   rejects(["setup", "install", bundle("192.0.2.1", "other"), "--root", b], /192.0.2.1.* not this machine/);
-  rejects(install(b, "-"), /not a valid bundle/, read(bundle(b)).slice(0, 900));
+  rejects(install(b, "-"), /truncated or is not a bundle/, read(bundle(b)).slice(0, 900));
+  rejects(install(b, "-"), /standard input is empty: .*<HOST.bundle/);
+  rejects(install(b, "-"), /node certificate does not cover the name node-3.holdfast.internal: create new bundles/, edited(b, { node: 3 }));
   rejects(install(b, "-"), /"cluster_token" is .* a placeholder/, edited(b, { cluster_token: "change-me" }));
   rejects(install(b, "-"), /"queue_domain"/, edited(b, { queue_domain: "q\nallow-plaintext = yes" }));
   rejects(install(b, "-"), /node certificate has expired.* setup renew/, edited(b, { cluster_pem: expiredPem(path("holdfast-cluster"), "cluster-ca", "node-2.holdfast.internal") }));

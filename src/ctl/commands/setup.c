@@ -12,6 +12,7 @@
 #include "ctl/transport/https.h"
 #include "ctl/transport/socket.h"
 
+#include <arpa/inet.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
@@ -58,6 +59,35 @@ add_host(const struct options *o,
     struct setup_node *node = &nodes->nodes[nodes->count++];
     *node = (struct setup_node){.id = id, .port = SETUP_CLUSTER_PORT};
     memcpy(node->host, host, strlen(host) + 1);
+    return CTL_DONE;
+}
+
+/* Returns true if host refers to whichever machine uses it. The function does not resolve
+ * names, because Debian maps a machine's own public name to 127.0.1.1. */
+static bool
+is_loopback(const char *host)
+{
+    struct in_addr v4;
+    struct in6_addr v6;
+    if (inet_pton(AF_INET, host, &v4) == 1)
+        return v4.s_addr == htonl(INADDR_ANY) ||
+               ntohl(v4.s_addr) >> 24 == IN_LOOPBACKNET;
+    if (inet_pton(AF_INET6, host, &v6) == 1)
+        return IN6_IS_ADDR_UNSPECIFIED(&v6) || IN6_IS_ADDR_LOOPBACK(&v6);
+    return strcasecmp(host, "localhost") == 0;
+}
+
+/* Checks that either all hosts or none of them are loopback addresses. */
+static enum ctl_exit
+check_loopback(const struct options *o, const struct setup_nodes *hosts)
+{
+    const char *first = hosts->nodes[0].host;
+    for (size_t i = 1; i < hosts->count; i++)
+        if (is_loopback(hosts->nodes[i].host) != is_loopback(first))
+            return ctl_fail(o, CTL_USAGE,
+                            "the other nodes cannot reach a node at %s: use that "
+                            "machine's host name or network address",
+                            is_loopback(first) ? first : hosts->nodes[i].host);
     return CTL_DONE;
 }
 
@@ -140,7 +170,9 @@ create_new(const struct options *o,
         return ctl_fail(o, CTL_EXISTS,
                         "%s is not an empty directory: choose another one with --dir",
                         d->path);
-    enum ctl_exit code = check_hosts(o, hosts->nodes, hosts->count);
+    enum ctl_exit code = check_loopback(o, hosts);
+    if (code == CTL_DONE)
+        code = check_hosts(o, hosts->nodes, hosts->count);
     if (code == CTL_DONE)
         code = setup_dir_begin(o, d, hosts);
     if (code == CTL_DONE)

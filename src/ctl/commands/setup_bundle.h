@@ -51,8 +51,8 @@ struct bundle {
 /* Appends the bundle to out as JSON with a terminating NUL. */
 void bundle_write(const struct bundle *b, struct bytes *out);
 /* Parses text into the zeroed bundle b. Returns NULL, or the static name of the first
- * invalid field. The caller calls bundle_fini() in both cases. No accepted value can
- * add a line to a configuration file. */
+ * invalid field, which is "bundle" if text is not a bundle at all. The caller calls
+ * bundle_fini() in both cases. No accepted value can add a line to a configuration file. */
 const char *bundle_parse(struct slice text, struct bundle *b) MUST_USE;
 /* Wipes and frees the strings that bundle_parse() has allocated. */
 void bundle_fini(struct bundle *b);

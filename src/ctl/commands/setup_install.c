@@ -33,7 +33,9 @@
 
 #define CONFIG_FILE       "holdfast.conf"
 #define RELOAD_TIMEOUT_MS 30000
+#define READY_TIMEOUT_MS  30000
 #define POLL_INTERVAL_MS  100
+#define SQS_PORT          9513
 
 /* The listeners that accept connections from other machines. */
 static const struct {
@@ -41,7 +43,7 @@ static const struct {
     unsigned port;
 } LISTENERS[] = {
     {"websocket-listen", 9443},
-    {"sqs-tls-listen", 9513},
+    {"sqs-tls-listen", SQS_PORT},
     {"amqp-tls-listen", 5671},
     {"admin-listen", SETUP_ADMIN_PORT},
 };
@@ -60,6 +62,7 @@ struct install {
     struct bytes config; /* The existing configuration file, or empty. */
     bool is_configured;  /* True if that file belongs to the bundle's node. */
     bool is_running;
+    bool is_late; /* True if the node has not become ready within READY_TIMEOUT_MS. */
     struct bytes absent; /* The names of the peers that are not running. */
     int lock_fd;
 };
@@ -111,9 +114,20 @@ read_bundle(struct install *in, const char *path)
     }
     enum ctl_exit code = st == ST_IO ? ctl_fail_file(in->o, path) : CTL_DONE;
     const char *invalid = bundle_parse(slice_of(text.data, text.size), &in->bundle);
+    bool is_empty = st == ST_OK && text.size == 0;
     bytes_fini(&text);
     if (code != CTL_DONE || invalid == NULL)
         return code;
+    if (is_empty)
+        return ctl_fail(in->o, CTL_FAILED,
+                        "%s is empty: name the bundle's file, or use 'setup install - "
+                        "<HOST.bundle'",
+                        path);
+    if (strcmp(invalid, "bundle") == 0)
+        return ctl_fail(in->o, CTL_FAILED,
+                        "%s is truncated or is not a bundle: use an unmodified "
+                        "HOST.bundle from 'setup create'",
+                        path);
     return ctl_fail(in->o, CTL_FAILED,
                     "%s is not a valid bundle (\"%s\" is missing, malformed or a "
                     "placeholder): use an unmodified HOST.bundle from 'setup create'",
@@ -212,10 +226,13 @@ check_certificates(const struct install *in)
         kind = "server";
     if (kind == NULL)
         return CTL_DONE;
+    bool may_be_clock =
+        strstr(reason, "expired") != NULL || strstr(reason, " yet") != NULL;
     return ctl_fail(in->o, CTL_FAILED,
-                    "the bundle's %s certificate %s: check this machine's clock, or "
-                    "create new bundles with 'holdfastctl setup renew --no-install'",
-                    kind, reason);
+                    "the bundle's %s certificate %s: %screate new bundles with "
+                    "'holdfastctl setup renew --no-install'",
+                    kind, reason,
+                    may_be_clock ? "check this machine's clock, or " : "");
 }
 
 /* Checks that no file or port of another installation is in the way. */
@@ -234,8 +251,8 @@ check_unused(const struct install *in)
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
         if (setup_exists(in->etc, files[i]))
             return ctl_fail(in->o, CTL_EXISTS,
-                            "%s/%s belongs to an earlier installation: move it away",
-                            in->etc, files[i]);
+                            "%s/%s belongs to an earlier installation: move %s away",
+                            in->etc, files[i], in->etc);
     for (size_t i = 0; i < LISTENER_COUNT; i++)
         ports[i + 2] = LISTENERS[i].port;
     for (size_t i = 0; i < LISTENER_COUNT + 2 && in->uses_systemd; i++)
@@ -602,6 +619,28 @@ apply_to_service(struct install *in)
     return code;
 }
 
+/* If this command has started the last of the initial members, waits until the node serves
+ * clients, so that the operator's next command finds a cluster. A node opens its SQS port
+ * only when it is ready. A timeout is not an error, because a node that has lost its disk
+ * can take much longer to fetch its data. */
+static void
+wait_until_ready(struct install *in)
+{
+    if (in->is_configured || in->bundle.is_joining || in->o->has_no_host_check ||
+        in->absent.size > 0)
+        return;
+    uint64_t deadline_ms = now_monotonic_ms() + READY_TIMEOUT_MS;
+    while (!in->is_late) {
+        struct probe p =
+            setup_probe("127.0.0.1", SQS_PORT, in->bundle.text[BUNDLE_SERVER_PEM]);
+        X509_free(p.cert);
+        if (p.result == PROBE_ANSWERED)
+            return;
+        in->is_late = now_monotonic_ms() >= deadline_ms;
+        (void)poll(NULL, 0, POLL_INTERVAL_MS);
+    }
+}
+
 /* --- Command --- */
 
 static void
@@ -635,6 +674,10 @@ put_outcome(const struct install *in, struct bytes *text)
     } else if (in->absent.size > 0) {
         bytes_printf(text, "\nIt waits for %.*s.", (int)in->absent.size,
                      (const char *)in->absent.data);
+    } else if (in->is_late) {
+        bytes_put_text(text,
+                       "\nIt is not ready yet. 'journalctl -u holdfast' shows the "
+                       "reason in the event bootstrap.waiting.");
     }
 }
 
@@ -671,6 +714,8 @@ ctl_setup_install(const struct options *o, int argc, char **argv)
             code = join(&in);
         if (code == CTL_DONE && in.uses_systemd)
             code = apply_to_service(&in);
+        if (code == CTL_DONE && in.uses_systemd)
+            wait_until_ready(&in);
     }
     if (code == CTL_DONE)
         reply(&in);

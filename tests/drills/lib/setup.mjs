@@ -224,8 +224,8 @@ async function setUp() {
     await rejects(install(2, 2, "other"), /node1.example.net answers .* not as node 1 of the bundle's cluster/, () => files(2));
     await rejects(install(1, 1, "other"), /for another cluster/, () => certificates(1));
   });
-  await step("setup install completes the cluster", async () => {
-    await must(`${install(2)} && ${install(3)}`);
+  await step("the last setup install returns when the cluster is ready", async () => {
+    await must(`${install(2)} && ${install(3)} && holdfastctl cluster members`);
     await whole(1, 2, 3);
   });
   await step("a message passes through SQS over TLS", async () => {
