@@ -210,9 +210,10 @@ rlog_receive_history(struct rlog *r, uint64_t peer, struct slice body)
         r->bootstrap->answers[rlog_peer(r, peer) - r->peers] = (struct answer){peer, h};
         decide(r);
     } else if (h.term == 0 && !r->is_installing) {
-        /* A blank peer has asked for this node's history. This node does not reply while it
-         * installs a snapshot, because its last entry and its member list may then belong to
-         * different logs. The peer will ask again. */
+        /* A peer with neither a log nor a term has asked for this node's term, last entry
+         * and member list. This node does not reply while it installs a snapshot, because
+         * its last entry and its member list may then belong to different logs. The peer
+         * will ask again. */
         send_history(r, peer);
     }
     return ST_OK;

@@ -41,7 +41,8 @@ _Static_assert(IMPORT_FRAME_MAX_BYTES + (64u << 10) <= BATCH_GROUP_MAX_BYTES,
 
 struct import {
     struct broker *b;
-    /* The imported queue or topic, and the NAME.dlq of a dedicated queue or NULL. */
+    /* queues[0] is the queue or topic that is being imported. If it is a dedicated queue,
+     * queues[1] is its dead-letter queue, NAME.dlq. Otherwise, queues[1] is NULL. */
     struct queue *queues[2];
     /* Copies of the import tasks of `queues`. Only tasks[0] records the offset in the
      * stream. */
@@ -454,8 +455,10 @@ awaits_archive(const struct queue *topic)
     return task != NULL && (task->cursor.position == 0 || task->moved < task->total);
 }
 
-/* A binding whose other end is missing, or that the topic cannot accept, is skipped with a note.
- * Returns FAILURE_NOT_NOW if the binding must wait for the import of its topic. */
+/* Handles an IMPORT_BINDING frame, which subscribes a queue to a topic. If the queue or the
+ * topic is missing, or the topic rejects the subscription, skips the frame and adds a note
+ * for the operator. Returns FAILURE_NOT_NOW if the subscription must wait for the import of
+ * its topic. */
 static unsigned
 add_binding(struct import *x, const struct import_frame *frame)
 {

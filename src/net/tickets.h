@@ -58,12 +58,14 @@ void tickets_init(struct tickets *t);
 /* Erases the secrets. */
 void tickets_fini(struct tickets *t);
 
-/* Replaces the secrets, and makes the context's connections use t for their tickets.
+/* Makes the connections of a TLS context use t for their session tickets, and replaces the
+ * secrets from which t derives its ticket keys.
  *
- * Connections of an earlier context can no longer resume a session or get a valid ticket.
- * The context must already have its certificate and private key. ca_file may be NULL.
- * expires_secs is the certificate's expiry. Returns ST_IO and leaves t unchanged if
- * ca_file cannot be read or OpenSSL fails. Core thread only. */
+ * Connections of a context that was attached earlier can no longer resume a session or get a
+ * valid ticket. `context` must already have its certificate and private key. ca_file is the
+ * client CA file, or NULL. expires_secs is the certificate's expiry in seconds since 1970.
+ * Returns ST_IO and leaves t unchanged if ca_file cannot be read or OpenSSL fails. Core
+ * thread only. */
 enum status tickets_attach(struct tickets *t,
                            SSL_CTX *context,
                            const char *cluster_token,

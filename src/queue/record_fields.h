@@ -100,9 +100,11 @@ enum fence_phase {
     FENCE_NONE,
     /* The queue delivers no messages, but accepts publishes and acknowledgements. */
     FENCE_DRAINING,
-    FENCE_CLOSED,    /* Clients cannot use the queue while it is being copied. */
-    FENCE_COMMITTED, /* The copy is verified, and clients may already be using it. */
-    FENCE_MOVED,     /* The queue is an empty placeholder for the one that has moved. */
+    FENCE_CLOSED, /* Clients cannot use the queue while it is being copied. */
+    /* The queue's copy in the target cluster is verified, and clients may already be using
+     * that copy. The move can no longer be aborted. */
+    FENCE_COMMITTED,
+    FENCE_MOVED, /* The queue is an empty placeholder for the one that has moved. */
 };
 
 struct queue_fence {

@@ -28,7 +28,9 @@ enum link_option {
     /* A topic is created on first use, and a consumer may subscribe to it. */
     LINK_JMS_TOPICS = 1 << 8,
 
-    /* The options below do not depend on the form of the link's address. */
+    /* The prefix of an AMQP address, such as "/queues/", selects the options above. The
+     * options below describe what the client has requested, and are not part of
+     * LINK_OPTIONS_ALL. */
     /* The link is a browser, which receives copies of messages (broker/browser.h). */
     LINK_IS_BROWSER = 1 << 13,
     /* The link has created its temporary queue or topic (broker/temporary.h). */

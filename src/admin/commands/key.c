@@ -279,8 +279,8 @@ import_key(struct replica *replica, struct slice encoded, uint64_t *ret_batch)
         return ST_INVALID;
     if (access_find(replica_state(replica), key.id) != NULL)
         return ST_EXISTS;
-    /* Drop the previous secret that a key rotation may have left, because a newly created
-     * key can have only a current secret. */
+    /* If the access key was exported during a rotation, it still has its previous secret.
+     * Drop that secret, because the import creates a new key, which can have only one. */
     key.secrets[1] = slice_of(NULL, 0);
     key.until_ms = 0;
     return broker_set_access(replica_broker(replica), &key, ret_batch);

@@ -37,7 +37,8 @@
 #define DEFAULT_DRAIN_SECS 10
 #define ID_BYTES           (UUID_TEXT_SIZE + 1)
 
-/* A queue or topic that moves. */
+/* One of the queues and topics that move together. In this file, "member" never means a
+ * cluster node. */
 struct member {
     char name[STORED_NAME_BYTES + 1];
     char kind[16];
@@ -322,7 +323,9 @@ find_import(struct move *m, const char *name, struct import_task *ret_task)
     return code;
 }
 
-/* Cancels the members' unfinished imports, which deletes the partial copies. Marks the finished imports. */
+/* Cancels the unfinished imports of the moving queues and topics, which deletes their
+ * partial copies in the target cluster. Sets import.is_finished for each import that this
+ * move has already finished. */
 static enum ctl_exit
 cancel_imports(struct move *m)
 {
@@ -356,8 +359,9 @@ backup_cb(const struct options *o, void *ctx)
     return backup_save(&backup, m->file);
 }
 
-/* Sends a member to the target cluster. import_send() survives failovers, but fails if its first request
- * finds no node, so this function first waits until the cluster replies. */
+/* Sends one queue or topic from the backup file to the target cluster. First waits until
+ * that cluster replies to a status request, because import_send() fails if its first request
+ * reaches no node. After that request, import_send() survives failovers. */
 static enum ctl_exit
 send_member(struct move *m, struct member *member)
 {
@@ -382,8 +386,9 @@ expected_messages(const struct fence_status *s, const struct member *member)
     return messages;
 }
 
-/* Copies the members to the target cluster, where they stay closed, and checks their message counts. The
- * import itself verifies the checksum of each message. */
+/* Copies the moving queues and topics to the target cluster, where clients cannot use them
+ * yet, and checks each queue's message count. The import itself verifies the checksum of
+ * each message. */
 static enum ctl_exit
 copy(struct move *m)
 {
@@ -411,8 +416,8 @@ copy(struct move *m)
     return code;
 }
 
-/* Opens the members in the target cluster. The root opens last, so that the queues that receive its messages
- * are ready. */
+/* Makes the copies in the target cluster available to clients. The first queue or topic in
+ * m->status.members opens last, so that the queues that receive its messages are ready. */
 static enum ctl_exit
 open_target(struct move *m)
 {
@@ -473,7 +478,7 @@ total_messages(const struct fence_status *s)
     return total;
 }
 
-/* Prints the result. `text` is the line for people. */
+/* Prints the result. `text` is the human-readable alternative to the JSON output. */
 static void
 report(const struct move *m, uint64_t messages, const struct bytes *text)
 {

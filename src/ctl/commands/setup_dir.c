@@ -615,8 +615,9 @@ write_part(const struct options *o,
                        strcmp(extension, ".pem") == 0 ? 0644 : 0600, SETUP_OWN_GROUP);
 }
 
-/* Writes a certificate. Also writes its private key if this command generated the key, so
- * the key of the operator's own CA is never copied. */
+/* Writes a certificate to NAME.pem in the setup directory. Writes its private key to
+ * NAME.key only if this command generated the key. If the operator supplies a CA, its
+ * private key is therefore never copied. */
 static enum ctl_exit
 write_pair(const struct options *o,
            const struct setup_dir *d,
@@ -630,7 +631,8 @@ write_pair(const struct options *o,
     return code;
 }
 
-/* Creates and locks a new directory, and writes the marker and the secrets. */
+/* Creates and locks a new setup directory. Writes the secrets, and a marker file that
+ * identifies the directory as an unfinished setup. */
 static enum ctl_exit
 write_new(const struct options *o, struct setup_dir *d)
 {
