@@ -200,6 +200,23 @@ rlog_tick_bootstrap(struct rlog *r)
     decide(r);
 }
 
+/* Stores a peer's history. The first history which shows that a cluster has run discards the
+ * answers of blank peers, because those peers may have created that cluster in the meantime.
+ * Their old answers would make this node tell the operator that a quorum has lost its data.
+ * A peer that is still blank repeats its answer at the next heartbeat. */
+static void
+store_answer(struct rlog *r, uint64_t peer, const struct rlog_history *h)
+{
+    struct answer *answers = r->bootstrap->answers;
+    bool is_first_run = has_run(h);
+    for (int i = 0; i < RLOG_PEERS_MAX; i++)
+        is_first_run = is_first_run && !has_run(&answers[i].history);
+    for (int i = 0; i < RLOG_PEERS_MAX && is_first_run; i++)
+        if (answers[i].history.term == 0)
+            answers[i] = (struct answer){0};
+    answers[rlog_peer(r, peer) - r->peers] = (struct answer){peer, *h};
+}
+
 enum status
 rlog_receive_history(struct rlog *r, uint64_t peer, struct slice body)
 {
@@ -207,7 +224,7 @@ rlog_receive_history(struct rlog *r, uint64_t peer, struct slice body)
     if (rlog_wire_get_history(body, &h) != ST_OK || h.term > RLOG_TERM_AHEAD_MAX)
         return ST_INVALID;
     if (rlog_is_blank(r)) {
-        r->bootstrap->answers[rlog_peer(r, peer) - r->peers] = (struct answer){peer, h};
+        store_answer(r, peer, &h);
         decide(r);
     } else if (h.term == 0 && !r->is_installing) {
         /* A peer with neither a log nor a term has asked for this node's term, last entry

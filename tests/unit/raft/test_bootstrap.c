@@ -135,9 +135,23 @@ START_TEST(two_blank_nodes_of_three_wait_for_the_operator)
     blank_start(&l, 3);
     answer(&l, 2, 0, 0, 3);
     answer(&l, 3, 2, 5, 3);
+    answer(&l, 2, 0, 0, 3); /* A blank node repeats its history at every heartbeat. */
     rig_run(l.rig, LISTEN_MS);
     ck_assert(is_in(&l, RLOG_BOOTSTRAP_NO_QUORUM, 0));
     ck_assert_uint_eq(l.n->disk.term, 0);
+    lone_end(&l);
+}
+END_TEST
+
+START_TEST(an_answer_from_before_the_first_election_does_not_report_a_lost_quorum)
+{
+    struct lone l;
+    blank_start(&l, 3);
+    answer(&l, 2, 0, 0, 3);
+    answer(&l, 3, 2, 2, 3);
+    ck_assert(is_in(&l, RLOG_BOOTSTRAP_SILENT, 2));
+    answer(&l, 2, 2, 2, 3);
+    ck_assert(!rlog_is_blank(l.n->r));
     lone_end(&l);
 }
 END_TEST
@@ -168,6 +182,8 @@ suite_bootstrap(void)
         t, a_blank_node_takes_the_highest_term_of_all_members_before_it_acknowledges);
     tcase_add_test(t, a_blank_node_asks_the_members_of_the_most_recent_log);
     tcase_add_test(t, two_blank_nodes_of_three_wait_for_the_operator);
+    tcase_add_test(
+        t, an_answer_from_before_the_first_election_does_not_report_a_lost_quorum);
     tcase_add_test(t, a_history_with_entries_but_no_members_is_rejected);
     suite_add_tcase(s, t);
     return s;
