@@ -40,8 +40,9 @@ struct cluster;
  * link. */
 /* Set if the node was created to join a cluster and has no data yet. */
 #define CLUSTER_FEATURE_EMPTY                   1u
-/* Set if the node has only the data that `holdfastctl data init` created, or has neither a
- * log nor a term yet (a blank node, see raft/bootstrap.h). */
+/* Set if the node's data shows no sign of a running cluster. Either the node has only
+ * the data that `holdfastctl data init` created, or it is blank, which means that it
+ * has neither a log nor a term (raft/bootstrap.h). */
 #define CLUSTER_FEATURE_NEW                     2u
 /* Encodes, as feature bits, the highest version of the log and snapshot format that the
  * node supports. */
@@ -77,12 +78,11 @@ struct cluster_callbacks {
     void (*hello_cb)(void *ctx, uint64_t peer);
     /* Reports that frames can now be sent to the peer. */
     void (*up_cb)(void *ctx, uint64_t peer);
-    /* Reports a lost connection. It is called once for each up_cb, except for a peer
-     * that cluster_set_members() removed.
-     *
-     * was_refused is true if an immediate redial was refused, which means that the
-     * peer's process is gone. Such a report arrives about 1 ms after the process ended.
-     * Any other report arrives at most 50 ms after the connection was lost. */
+    /* Reports that the connection to a peer was lost. Each up_cb is followed by one
+     * down_cb, unless cluster_set_members() removes the peer. This node first redials
+     * the peer. If that connection is refused, the peer's process has ended, and
+     * down_cb is called with was_refused set about 1 ms after the process ended.
+     * Otherwise, down_cb is called at most 50 ms after the connection was lost. */
     void (*down_cb)(void *ctx, uint64_t peer, bool was_refused);
     void *ctx;
 };
@@ -114,15 +114,13 @@ enum status cluster_open(uv_loop_t *loop,
 void cluster_close(struct cluster *c, void (*closed_cb)(void *ctx), void *ctx);
 /* Replaces the set of members, which includes standbys (members without a vote) and may
  * include this node. Removed members are disconnected in both directions, and new
- * members are dialled.
+ * members are dialled. A voter that announces CLUSTER_FEATURE_EMPTY is rejected,
+ * because it has forgotten its votes and log entries.
  *
- * A voter that announces CLUSTER_FEATURE_EMPTY is rejected, because it has forgotten
- * its votes and log entries.
- *
- * A non-member whose hello shows a newer configuration (member list) than this node's
- * is accepted as a provisional peer, because it may be the leader that will send that
- * configuration. This node dials it and keeps it as a peer until its own configuration
- * is equally new. */
+ * A node outside this set is accepted as a provisional peer if its hello shows a newer
+ * configuration (member list) than this node has. That peer may be the leader, which
+ * must be able to send the newer configuration. This node dials the provisional peer,
+ * and keeps it until this node's configuration is as new as the peer's. */
 void cluster_set_members(struct cluster *c, const struct rlog_members *members);
 /* Sets the feature bits that this node announces on new connections. */
 void cluster_set_features(struct cluster *c, uint64_t features);

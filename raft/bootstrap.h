@@ -19,9 +19,9 @@ enum rlog_bootstrap_state {
     RLOG_BOOTSTRAP_UNLISTED,
     /* A cluster exists, but the voters that have data are not a quorum. */
     RLOG_BOOTSTRAP_NO_QUORUM,
-    /* No initial member reports that a cluster has run. Before this node creates a cluster,
-     * it waits briefly in case a member that is not among the initial members connects and
-     * reports an existing cluster. */
+    /* No initial member reports an existing cluster. This node waits briefly before it
+     * creates one, because an existing cluster could have a member that was added later
+     * and has not connected yet. */
     RLOG_BOOTSTRAP_LISTENING,
     /* The caller must close the log, store the initial members as entry 1 in term 1, and
      * open the log again. */

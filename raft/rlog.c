@@ -213,7 +213,8 @@ load_found(struct rlog *r)
 /* Returns true if the log that was found on disk meets the Raft library's assumptions.
  * An empty log with a nonzero term is valid. It occurs after a corrupt log was
  * quarantined, and on a new member that has learned the term but received no entries
- * yet. A rejoining node with the term 0 is blank (raft/bootstrap.h). */
+ * yet. If is_rejoining is set and the term is 0, the node may have to create a cluster
+ * (raft/bootstrap.h), so it needs initial_members. */
 static bool
 found_is_sane(const struct rlog_found *f, const struct rlog_options *o)
 {

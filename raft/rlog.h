@@ -126,9 +126,10 @@ struct rlog_options {
      * docs/internals/raft.md). Its log may be empty although its stored term is not
      * 0. */
     bool is_rejoining;
-    /* The members of a new cluster. rlog_open() reads them only if is_rejoining is set
-     * and the stored term is 0, which marks a blank node (raft/bootstrap.h). May be NULL
-     * if the node is never blank. */
+    /* The members with which this node may create a new cluster. Only a node that has
+     * neither a log nor a term needs them (raft/bootstrap.h). rlog_open() therefore
+     * reads this field only if is_rejoining is set and the stored term is 0. Otherwise
+     * it may be NULL. */
     const struct rlog_members *initial_members;
 };
 

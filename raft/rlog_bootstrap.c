@@ -44,8 +44,9 @@ history_of(const struct rlog_bootstrap *b, uint64_t peer)
     return NULL;
 }
 
-/* Returns true if a node's term and last index show that a cluster has run. A node that has
- * only created entry 1 in term 1 has never voted and has never heard from a leader. */
+/* Returns true if a node's term and last log index prove that a cluster has already
+ * run. Term 1 and entry 1 are no proof, because a node creates both by itself, before
+ * it votes or hears from a leader. */
 static bool
 has_run(const struct rlog_history *h)
 {
@@ -200,10 +201,13 @@ rlog_tick_bootstrap(struct rlog *r)
     decide(r);
 }
 
-/* Stores a peer's history. The first history which shows that a cluster has run discards the
- * answers of blank peers, because those peers may have created that cluster in the meantime.
- * Their old answers would make this node tell the operator that a quorum has lost its data.
- * A peer that is still blank repeats its answer at the next heartbeat. */
+/* Stores a peer's answer, which is its term, last entry and member list.
+ *
+ * When an answer first proves that a cluster has run, this function discards the
+ * earlier answers of peers that had no data. Those peers may have created the cluster
+ * since they answered, and their outdated answers would make this node report that a
+ * quorum has lost its data. A peer that still has no data answers again at the next
+ * heartbeat. */
 static void
 store_answer(struct rlog *r, uint64_t peer, const struct rlog_history *h)
 {

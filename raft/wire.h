@@ -54,7 +54,8 @@ struct rlog_position {
 };
 
 struct rlog_history {
-    uint64_t term; /* The sender's current term, or 0 if the sender is blank. */
+    /* The sender's current term, or 0 if it has neither a log nor a term. */
+    uint64_t term;
     uint64_t last_term;
     uint64_t last_index;
     /* The newest member list in the sender's log, whose count is 0 if the log is empty. A

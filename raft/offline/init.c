@@ -237,8 +237,8 @@ create_log(int dir_fd,
     return rv;
 }
 
-/* Creates a data directory whose meta files have the node id, term and rejoin state in
- * `meta`. If members is NULL, the log is empty. */
+/* Creates a data directory, and stores the node id, term and rejoining flag from `meta`
+ * in it. The first log entry lists `members`. If members is NULL, the log is empty. */
 static enum status
 create_directory(const char *dir,
                  struct disk_meta meta,

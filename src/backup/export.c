@@ -29,7 +29,9 @@ struct exporter {
     const struct backup_options *options;
     const struct loaded_backup *loaded;
     const struct state *state;
-    /* The exported queue or topic, and the NAME.dlq of a dedicated queue or NULL. */
+    /* queues[0] is the exported queue or topic. If it is a dedicated queue
+     * (queue/subscription.h), queues[1] is its dead-letter queue, NAME.dlq. Otherwise,
+     * queues[1] is NULL. */
     const struct queue *queues[2];
     char names[2][STORED_NAME_BYTES + 1]; /* Their names in the stream. */
     struct bytes out;
@@ -218,8 +220,9 @@ read_stored(struct exporter *e,
             fail_read(e, c->offset));
 }
 
-/* Advances the cursor past the messages that are still in the segment's file but are no
- * longer part of the backlog. If a message remains, inserts the cursor into `cursors`. */
+/* Advances c to the next message of its segment that is still in the backlog, and
+ * inserts c into `cursors` for the merge. The segment's file can also contain messages
+ * that have left the backlog. Does not insert c if no message remains. */
 static void
 schedule(struct exporter *e, struct tree *cursors, struct segment_cursor *c)
 {
@@ -377,19 +380,20 @@ put_producers(struct exporter *e)
     }
 }
 
-/* Returns the time from which the subscription still needs its topic's messages, measured by
- * when the topic accepted them. The import stream uses this time instead of the
- * subscription's archive cursor, which would not be valid in another archive. If the backup
- * lacks the subscription's next message, returns the start time of the segment that
- * contained that message. */
+/* Returns the time from which the imported subscription must read its topic's archive.
+ * The subscription needs every message that the topic accepted at or after that time. A
+ * time is exported because a position in this archive would not be valid in the target
+ * cluster's archive. If the subscription's next message is missing from the backup,
+ * returns the start time of that message's archive segment. */
 static uint64_t
 needed_from_ms(struct exporter *e, const struct subscription *sub)
 {
     const struct subscription_position *position = &sub->fields.position;
     const struct topic *t = sub->topic->topic;
     struct record_publish publish;
-    /* An open topic may have accepted more messages at last_ms after the backup, so the
-     * subscription must read that millisecond again. A fenced topic has accepted none. */
+    /* After the backup was taken, the topic may have accepted more messages in the
+     * millisecond t->last_ms, so the subscription must read that millisecond again.
+     * That is unnecessary if the topic was fenced (closed to clients). */
     if (!position->is_behind || position->cursor.position == t->end.position)
         return max_u64(e->state->timestamp_ms,
                        t->last_ms + (queue_is_fenced(sub->topic) ? 1 : 0));
@@ -407,10 +411,14 @@ needed_from_ms(struct exporter *e, const struct subscription *sub)
     return max_u64(from_ms, position->from_ms);
 }
 
-/* Writes a subscription. If a queue is exported, its subscription catches up from the
- * topic's archive after the import. If a topic is exported, the subscribed queues have
- * already received its messages, so their subscriptions start at the end of the archive. The
- * exception is a subscription that had fallen behind, which catches up. */
+/* Writes a subscription, with the time from which it must read the topic's archive
+ * after the import.
+ *
+ * If the subscribed queue is being exported, the subscription reads the messages that
+ * the queue has missed. If the topic is being exported, the subscription starts at the
+ * end of the archive, because its queue has already received the archived messages.
+ * However, a subscription that had fallen behind its topic continues where it
+ * stopped. */
 static void
 put_binding(struct exporter *e, const struct subscription *sub)
 {
@@ -425,9 +433,10 @@ put_binding(struct exporter *e, const struct subscription *sub)
     put_frame(e, &frame);
 }
 
-/* Writes the links between the exported queue or topic and other queues and topics. A renamed topic
- * gets no subscriptions, and a renamed queue receives no dead letters, because the other queues
- * must stay linked to the original only. */
+/* Writes the subscriptions of the exported queue or topic, and the names of the queues
+ * that send their dead letters to it. If the export renames a topic, its subscriptions
+ * are omitted. If it renames a queue, those names are omitted. The other queues then
+ * stay connected only to the original. */
 static void
 put_references(struct exporter *e)
 {
@@ -470,9 +479,9 @@ describe(const struct exporter *e, uint8_t index, struct import_queue *out)
         out->messages += q->topic->segments[i].count;
 }
 
-/* Writes the header frame. header.source identifies the stream, so that an interrupted
- * import can continue. It includes this program's version, because another version may
- * convert the same backup to different frames. */
+/* Writes the header frame. The target cluster resumes an interrupted import only if
+ * header.source is unchanged. That field includes this program's version, because
+ * another version may convert the same backup to different frames. */
 static void
 put_header(struct exporter *e)
 {

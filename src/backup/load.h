@@ -54,10 +54,11 @@ int backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded
 
 /* Frees the state of a loaded backup and closes its file. */
 void backup_unload(struct loaded_backup *l);
-/* Returns true if a backup of the single queue `kept` includes q. Such a backup
- * includes `kept`, the topics to which `kept` is bound and, if `kept` is a dedicated
- * queue (queue/subscription.h), its dead-letter queue NAME.dlq. If `kept` is moving to
- * another cluster, the backup also includes the queues and the topic that move with it. */
+/* Returns true if a backup of the single queue `kept` includes the queue or topic q.
+ * Besides `kept`, such a backup includes the topics to which `kept` is subscribed. For
+ * a dedicated queue (queue/subscription.h), it includes the dead-letter queue NAME.dlq.
+ * If `kept` is moving to another cluster, it includes every queue and topic of that
+ * move. */
 bool
 backup_includes(const struct state *s, const struct queue *q, const struct queue *kept);
 /* Deletes all access keys and all queues that a backup of o->queue does not include

@@ -215,7 +215,8 @@
 #define LIMIT_LOG_CACHE_BYTES (32u << 20)
 #define LIMIT_TRAILING_BYTES  (16u << 20)
 #endif
-/* The size of the log cache when no member is waiting for the cached entries. */
+/* The size to which the in-memory cache of log entries shrinks when its entries no
+ * longer have to be applied, synced or sent to a member. */
 #define LIMIT_LOG_CACHE_IDLE_BYTES (LIMIT_LOG_CACHE_BYTES / 32)
 /* The rate of snapshot transfers to peers in bytes per second. 1 GiB takes 16 s and
  * uses about a tenth of the leader's core thread. */

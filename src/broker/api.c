@@ -83,9 +83,10 @@ api_target(const struct broker *b, const struct api_request *request)
     return q;
 }
 
-/* Returns true if q is fenced (closed to clients during a move or import), or if the request
- * names a fenced queue as its dead-letter queue or as the target of a task. Always returns
- * false for a request that lists queues or topics. */
+/* Returns true if the request must be rejected because it involves a fenced queue,
+ * which is closed to clients during a move or import. The request involves q, and any
+ * queue that it names as a dead-letter queue or as the target of a move task. A request
+ * that lists queues or topics is exempt. */
 static bool
 is_fenced(const struct broker *b,
           const struct queue *q,

@@ -35,8 +35,9 @@ struct node_event {
  * broker must be leading, and leadership must not be in transfer. */
 uint64_t broker_audit_node(struct broker *b, const struct node_event *event);
 
-/* Adds the audit event for a read of the secrets of the access key with this id. The broker must be
- * leading, and the reply must wait for broker_barrier(). */
+/* Adds an audit event which records that the access key `id` was exported with its
+ * secrets. The broker must be leading, and the reply to the export must wait for
+ * broker_barrier(). */
 void broker_audit_key_export(struct broker *b, struct slice id);
 
 /* The audit functions below are private to src/broker. Each adds an event to the open

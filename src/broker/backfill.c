@@ -388,8 +388,9 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
     if (!step->is_dry) {
         if (!has_capacity(step->capacity))
             return false;
-        /* One record must not add a message id twice, but an imported archive can repeat an
-         * id. The record therefore ends where the ids stop increasing. */
+        /* A log record must not add the same message id twice, but an imported archive
+         * can contain an id twice. End the record before a message whose id is not
+         * greater than the previous id. */
         if (step->count > 0 && uuid_compare(&publish->id, &step->last_id) <= 0)
             return false;
         step->last_id = publish->id;

@@ -209,8 +209,8 @@ expire_and_dispatch(struct broker *b, struct leader_queue *lq, enum timer_kind k
     dispatch(b, lq);
 }
 
-/* Handles a queue's timer for its fence, its lifetime or expiry. The last two can delete the
- * queue, which frees lq. */
+/* Handles a queue's TIMER_FENCE, TIMER_LIFETIME or TIMER_EXPIRY. The last two can
+ * delete the queue, which frees lq. */
 static void
 maintain(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
 {

@@ -74,8 +74,9 @@ void
 client_batch_handle(struct broker *b, struct client *c, struct request *r)
 {
     /* assigns_left limits how many messages the broker assigns to consumers in one
-     * event loop iteration. Each entry raises the limit by one, like a separate
-     * request. broker_handle() has already counted the first entry. */
+     * event loop iteration. Every request raises that limit by one, and each publish or
+     * ack in a batch counts as a request. broker_handle() has already counted the first
+     * of them. */
     b->assigns_left += r->batch->count - 1;
     if (r->batch->publishes != NULL)
         handle_publishes(b, c, r);

@@ -95,7 +95,8 @@ check_member(const struct queue *root, const struct queue *q)
     return (struct fence_obstacle){OBSTACLE_NONE, NULL, NULL};
 }
 
-/* Checks that q, which is not a member, cannot send messages into the group. */
+/* Checks that q, which is outside the group of moving queues and topics, cannot send
+ * messages to any of them. */
 static struct fence_obstacle
 check_outsider(const struct state *s,
                const struct fence_group *group,
@@ -138,8 +139,9 @@ fence_plan(const struct state *s,
     return obstacle;
 }
 
-/* Returns a number up to RANK_MAX that is higher for a topic than for a queue, and higher for a queue
- * than for its dead-letter queue unless their chain is very long or a cycle. */
+/* Returns q's rank, from 0 to RANK_MAX, by which a group is sorted so that senders
+ * precede receivers. A topic has the highest rank. A queue ranks above its dead-letter
+ * queue, unless the chain of dead-letter queues is very long or forms a cycle. */
 static int
 rank_of(const struct state *s, const struct queue *q)
 {
@@ -178,8 +180,9 @@ apply_fence(struct broker *b, const struct queue *q, const struct queue_fence *f
     operate_apply(b, &record);
 }
 
-/* Ends all activity on a queue whose fence has just closed. A client gets the replies to its earlier
- * requests before the close, so it knows which of its publishes were stored. */
+/* Ends all activity on a queue that has just been closed to clients for a move. Each
+ * client receives the replies to its earlier requests before it is disconnected, so it
+ * knows which of its publishes were stored. */
 static void
 evict(struct broker *b, struct leader_queue *lq)
 {
@@ -195,8 +198,8 @@ evict(struct broker *b, struct leader_queue *lq)
     fence_schedule(b, lq);
 }
 
-/* Restarts the idle time of a queue whose fence was lifted, and reschedules its lease and
- * session timers. */
+/* Resumes a queue after its move was aborted. Resets the time since the queue was last
+ * used, and reschedules its lease and session timers. */
 static void
 reopen(struct broker *b, struct leader_queue *lq)
 {
@@ -254,9 +257,9 @@ broker_finish_move(struct broker *b, const struct fence_group *group)
     for (uint32_t i = 0; i < group->count; i++)
         memcpy(names[i], group->members[i]->name, sizeof *names);
     batch_pin(b);
-    /* Errors are ignored, because the call always fails for the NAME.dlq of a dedicated
-     * queue (queue/subscription.h). NAME.dlq is deleted together with its dedicated queue
-     * instead. */
+    /* Ignore errors from broker_delete_queue(). It always refuses to delete NAME.dlq,
+     * the dead-letter queue of a dedicated queue (queue/subscription.h), but deleting
+     * the dedicated queue NAME also deletes NAME.dlq. */
     for (uint32_t i = 0; i < group->count; i++) {
         uint64_t batch;
         (void)!broker_delete_queue(b, slice_from_text(names[i]), &batch);

@@ -42,7 +42,8 @@ enum fence_obstacle_kind {
     OBSTACLE_FENCED,       /* `member` is part of another move or of an import. */
     OBSTACLE_DEAD_LETTERS, /* The queue `other` sends its dead letters to `member`. */
     OBSTACLE_SUBSCRIPTION, /* The topic `other` sends messages to `member`. */
-    OBSTACLE_BEHIND,       /* `member` has unread messages in the archive of `other`. */
+    /* The queue `member` has not yet received all messages of the topic `other`. */
+    OBSTACLE_BEHIND,
     OBSTACLE_MISSING_QUEUE, /* A subscription of the topic `member` has no queue. */
     OBSTACLE_TASK,          /* A running task of `other` changes `member`. */
 };
@@ -62,8 +63,9 @@ struct fence_obstacle fence_plan(const struct state *s,
 void fence_members(const struct state *s,
                    const struct uuid *move,
                    struct fence_group *ret_group);
-/* Gives every member of the group this fence, whose phase must not be FENCE_MOVED. If the fence
- * closes, disconnects the members' clients. A reply must wait for broker_barrier(). */
+/* Sets the fence of every queue and topic in the group. fence->phase must not be
+ * FENCE_MOVED. If the new phase closes the queues to clients, disconnects their
+ * clients. The caller's reply must wait for broker_barrier(). */
 void broker_set_fence(struct broker *b,
                       const struct fence_group *group,
                       const struct queue_fence *fence);
@@ -81,8 +83,8 @@ enum status broker_finish_move(struct broker *b,
 
 /* Returns true if the queue or topic with this stored name exists and is fenced. */
 bool fence_blocks_name(const struct state *s, struct slice name);
-/* Schedules fence_step() if the queue's fence has closed and fence_is_settled() is still
- * false. */
+/* Schedules fence_step() if the queue is closed for a move and fence_is_settled() is
+ * still false. */
 void fence_schedule(struct broker *b, struct leader_queue *lq);
 /* Writes some of the queue's durability-0 messages to the log when TIMER_FENCE fires. */
 void fence_step(struct broker *b, struct leader_queue *lq);

@@ -24,14 +24,14 @@
 #include <assert.h>
 #include <string.h>
 
-/* A write stops before a frame that would make its log entry larger than this, unless that frame
- * is the first. */
+/* The target size of a log entry. broker_import_write() stops before a frame that would
+ * make the entry larger, but always accepts the first frame. */
 #define ENTRY_TARGET_BYTES (1u << 20)
 #define WRITE_FRAMES_MAX   8192
 /* An IMPORT_BINDING frame counts as this many frames towards WRITE_FRAMES_MAX, because the
  * subscription's filter must be compiled. */
 #define BINDING_WEIGHT     256
-/* The limit on the incomplete frames of all imports together. */
+/* The memory limit for partly received frames, summed over all imports. */
 #define PENDING_MAX_BYTES  (32u << 20)
 /* How far an imported time may be ahead of cluster time. */
 #define CLOCK_SKEW_MS      3600000
@@ -44,8 +44,8 @@ struct import {
     /* queues[0] is the queue or topic that is being imported. If it is a dedicated queue,
      * queues[1] is its dead-letter queue, NAME.dlq. Otherwise, queues[1] is NULL. */
     struct queue *queues[2];
-    /* Copies of the import tasks of `queues`. Only tasks[0] records the offset in the
-     * stream. */
+    /* tasks[i] is a working copy of the import task of queues[i]. Only tasks[0] records
+     * how much of the import stream has been processed. */
     struct queue_task tasks[2];
     struct import_progress *progress;
     bool has_new_producers;
@@ -63,7 +63,8 @@ find_task(const struct queue *q)
     return task;
 }
 
-/* Loads the import that created q into x. Returns false if there is none. */
+/* Fills x with the queues and tasks of the import that created q. Returns false if no
+ * import created q, or if q is the NAME.dlq of a dedicated queue. */
 static bool
 load_import(struct import *x, struct queue *q)
 {
@@ -197,9 +198,10 @@ resolve_dead_letter_queue(const struct import *x, const struct import_queue *fro
     return IMPORT_MISSING_QUEUE;
 }
 
-/* Creates a queue with its credentials. If a role's previous credentials are still valid
- * after a password change, the queue is created with the previous credentials, and a
- * LOGIN_SET record then repeats the change. */
+/* Creates a queue with its publisher and subscriber credentials. After a password
+ * change, the old password can stay valid for a grace period. To reproduce that state,
+ * this function creates the queue with the old credentials, and then sets the current
+ * ones with a LOGIN_SET record. */
 static struct queue *
 create_queue(struct import *x,
              const struct import_queue *from,
@@ -411,8 +413,8 @@ set_position(struct import *x, const struct record_topic_position *position)
     return 0;
 }
 
-/* Publishes an archived message again. The topic has no subscriptions yet, so the message only
- * enters the archive. */
+/* Adds an imported message to the topic's archive by publishing it. No queue receives
+ * the message, because the topic has no subscriptions yet. */
 static unsigned
 add_archived(struct import *x, const struct record_publish *archived)
 {
@@ -445,8 +447,9 @@ add_archived(struct import *x, const struct record_publish *archived)
     return 0;
 }
 
-/* Returns true if `topic`, which may be NULL, is being imported and still lacks its first position
- * or a part of its archive. That import would fail if the topic got a subscription now. */
+/* Returns true if `topic`, which may be NULL, is being imported and has not yet
+ * received its first IMPORT_POSITION frame and all of its archived messages. Adding a
+ * subscription to the topic now would make that import fail. */
 static bool
 awaits_archive(const struct queue *topic)
 {
@@ -483,9 +486,9 @@ add_binding(struct import *x, const struct import_frame *frame)
     return 0;
 }
 
-/* Handles an IMPORT_DEAD_SOURCE frame, which says that the queue `name` used to send its
- * dead letters to the imported queue. Restores that setting, but only if the queue `name`
- * currently refers to a dead-letter queue that does not exist. */
+/* Handles an IMPORT_DEAD_SOURCE frame, which says that the imported queue was the
+ * dead-letter queue of the queue `name`. If the dead-letter-queue setting of `name` now
+ * refers to a queue that does not exist, changes the setting to the imported queue. */
 static unsigned
 add_dead_source(struct import *x, struct slice name)
 {
@@ -533,8 +536,9 @@ add_frame(struct import *x, const struct import_frame *frame)
 
 /* --- Writing --- */
 
-/* Imports frames from the start of `bytes` and advances the cursor in x. Returns the error code of
- * the frame at which it stopped, or 0 if the bytes or the log entry's capacity are used up. */
+/* Imports frames from the start of `bytes`, and advances the import's stream offset
+ * past them. Returns the error code of the first frame that fails. Returns 0 if no
+ * complete frame remains or the log entry is full. */
 static unsigned
 add_frames(struct import *x, struct slice bytes)
 {
@@ -556,7 +560,8 @@ add_frames(struct import *x, struct slice bytes)
     return 0;
 }
 
-/* Proposes the frames at the start of `bytes` and the new cursor in one log entry (invariant M1). */
+/* Proposes one log entry that contains the records for the frames at the start of
+ * `bytes` and the import's new stream offset (invariant M1 in broker/import.h). */
 static unsigned
 write_entry(struct import *x, struct slice bytes)
 {

@@ -29,15 +29,17 @@ struct import_progress {
     bool is_finished;
     uint64_t messages; /* The imported messages, including those of NAME.dlq. */
     uint64_t total;
-    /* The cursor, in bytes after the header frame. The client must retain the stream from this
-     * offset on, because a new leader continues there. */
+    /* The number of bytes of the import stream that have been imported, excluding the
+     * header frame. The client must retain the stream from this offset on, because a
+     * new leader would continue there. */
     uint64_t offset;
     /* The offset at which the next write must start. It is greater than `offset` while the
      * leader has received only the first part of a frame. */
     uint64_t next_offset;
-    /* The error code of the limit that has stopped the write early, or 0. The code is
-     * FAILURE_NOT_NOW if the write waits for the import of a topic. The client should retry after
-     * a pause. */
+    /* The reason why broker_import_write() accepted only part of the data, or 0. It is
+     * the error code of a limit that was reached, or FAILURE_NOT_NOW if a subscription
+     * must wait until its topic has been imported. The client should retry after a
+     * pause. */
     unsigned waits_for;
     /* Lines of text about references that the import could not restore. */
     struct bytes notes;
@@ -73,7 +75,8 @@ unsigned broker_import_finish(struct broker *b,
 
 /* --- Private to src/broker --- */
 
-/* Reserves the order numbers for the queue's running import, if it has one (invariant M2). A new
+/* If q is being imported, raises q->next_order above the order numbers (positions in
+ * the delivery order) that the imported messages will get. See invariant M2. A new
  * leader must call this before it adds any message to q. */
 void import_reserve_orders(struct queue *q);
 

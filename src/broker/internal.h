@@ -119,8 +119,9 @@ struct leader_queue {
     struct uuid dead_seen;
     /* The last message id that the scan for expired TTLs has examined. */
     struct uuid ttl_seen;
-    /* The last message id that fence_step() has examined, and the number of the batch that
-     * contains the last record that fence_step() proposed. */
+    /* The progress of fence_step(), which writes the durability-0 messages of a moving
+     * queue to the log. fence_seen is the id of the last message examined, and
+     * fence_batch is the batch that contains the last record proposed. */
     struct uuid fence_seen;
     uint64_t fence_batch;
     /* The id of the last message that a receive with API_BROWSES examined. The next

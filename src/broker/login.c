@@ -23,9 +23,10 @@
 #include <assert.h>
 #include <string.h>
 
-/* Rejects a login to a fenced queue (broker/fence.h). A client without Holdfast's protocol
- * extensions may stop reconnecting after a failed login. Its connection is therefore closed
- * without a reply, which also happens when a queue is at its max-tasks limit. */
+/* Rejects a login to a queue that is closed for a move or import (broker/fence.h). A
+ * client without Holdfast's protocol extensions may stop reconnecting after an error
+ * reply. For such a client, this function closes the connection without a reply, as the
+ * broker does when a queue is at its max-tasks limit. */
 static void
 refuse_fenced(struct broker *b, struct request *r)
 {

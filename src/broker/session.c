@@ -325,10 +325,10 @@ return_all_of_lost_node(struct broker *b, const struct session *x)
     }
 }
 
-/* Requeues the messages that a consumer may have received before its credential was revoked
- * or its queue was fenced. These messages did not cause the end of the session, so their
- * deliveries count neither as failures nor as consumer crashes. `kind` is the event to add
- * to each message's history (enum msg_history_kind). */
+/* Requeues the messages that a consumer may have received before its credential was
+ * revoked or its queue was closed for a move. These messages did not cause the end of
+ * the session, so their deliveries count neither as failures nor as consumer crashes.
+ * `kind` is the event to add to each message's history (enum msg_history_kind). */
 static void
 return_all_interrupted(struct broker *b, const struct session *x, uint8_t kind)
 {

@@ -92,8 +92,9 @@ admit_bytes(const struct broker *b, uint64_t growth_bytes)
     return storage_quota_check(b, t, growth_bytes, false);
 }
 
-/* Returns true if a subscription must not refer to q, which may be NULL. Only an import may refer
- * to a queue or topic that is being imported. */
+/* Returns true if a new subscription must not involve q, because q is being moved
+ * or imported. An import (is_import) may still use a queue or topic that is being
+ * imported. q may be NULL. */
 static bool
 is_blocked(const struct queue *q, bool is_import)
 {

@@ -65,8 +65,8 @@ unsigned broker_create_subscription(struct broker *b,
 
 /* --- Private to src/broker --- */
 
-/* Checks that `count` more queues are allowed and that spec is valid. Returns 0 or one of
- * the errors of broker_create_topic(). */
+/* Checks that the limits allow `count` more queues, and that spec is valid. Returns 0
+ * or one of the errors of broker_create_topic(). */
 unsigned topics_check_queue(const struct broker *b,
                             const struct queue_spec *spec,
                             uint32_t count) MUST_USE;

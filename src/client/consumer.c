@@ -459,9 +459,9 @@ is_plain_ack(const struct unacked *x)
     return x != NULL && x->verdict == VERDICT_ACK && x->atomic_ack == NULL;
 }
 
-/* Sends one ack batch for x, the oldest message in UNACKED_SETTLED, and for the
- * messages after it. The batch ends when it is full, or before a message that needs a
- * nack or an atomic ack. */
+/* Sends one batch of acks for messages that the application has settled
+ * (UNACKED_SETTLED), starting with x, the oldest of them. The batch ends when it is
+ * full, or before a message that needs a nack or an atomic ack. */
 static void
 send_acks(struct holdfast_consumer *c, struct unacked *x)
 {
@@ -596,8 +596,9 @@ check_result(struct holdfast_consumer *c, const struct holdfast_error *error)
                    "the subscriber stops, because a request failed: %s", error->reason);
 }
 
-/* Applies the server's result `code` to the oldest message in UNACKED_SENT, which must
- * exist. Returns true if that message was the last one that its request settles. */
+/* Applies the server's result `code` to the oldest message whose ack or nack is
+ * awaiting a reply (UNACKED_SENT). Such a message must exist. One request can settle
+ * several messages. Returns true if this message was the last one in its request. */
 static bool
 finish_oldest(struct holdfast_consumer *c, int code)
 {

@@ -140,8 +140,8 @@ write_frame(struct client_delivery *d,
         json_object_end(&w);
         return;
     }
-    /* Append the JSON text of `other` without its opening brace. Its closing brace ends
-     * the frame. */
+    /* Add the members of the JSON object `other` to the object in d->frame. The opening
+     * brace of `other` is skipped, and its closing brace ends the combined object. */
     bytes_put_u8(&d->frame, ',');
     bytes_put(&d->frame, other->text.data + 1, other->text.size - 1);
 }

@@ -103,8 +103,9 @@ client_tls_offer_session(struct ssl_st *ssl,
 {
     SSL_SESSION *copy = session != NULL ? SSL_SESSION_dup(session) : NULL;
     X509 *cert = copy != NULL ? SSL_SESSION_get0_peer(copy) : NULL;
-    /* The expiry and the name must be checked here, because a server that resumes a session
-     * presents no certificate, and can renew the session's ticket indefinitely. */
+    /* Check the expiry and host name of the certificate that is saved in the session.
+     * The handshake cannot check them, because a server presents no certificate when it
+     * resumes a session, and it can renew the session's ticket indefinitely. */
     if (cert != NULL && X509_cmp_current_time(X509_get0_notAfter(cert)) > 0 &&
         (is_numeric(name) ? X509_check_ip_asc(cert, name, 0)
                           : X509_check_host(cert, name, 0, 0, NULL)) == 1)

@@ -36,8 +36,9 @@ enum key_type {
     KEY_QUEUE,      /* A queue name, or empty. */
     KEY_SECRET,     /* Text that no message may show. */
     KEY_ACCESS_KEY, /* A secret of the form ID:SECRET. */
-    /* The path of a file that contains a secret. The secret is the value of the key in the
-     * preceding row of KEYS. */
+    /* The path of a file that contains a secret, as in cluster-token-file. The file
+     * supplies the value of the key in the preceding row of KEYS, here
+     * cluster-token. */
     KEY_SECRET_FILE,
     KEY_NUMBER,
     KEY_SWITCH,
@@ -348,7 +349,8 @@ set_secret(struct reading *r,
     return true;
 }
 
-/* Reads the file at path, and sets the secret key that precedes file_key in KEYS. */
+/* Handles a key such as cluster-token-file. Reads the file at path, and uses its
+ * contents as the value of the key in the preceding row of KEYS. */
 static bool
 set_secret_file(struct reading *r, const struct key *file_key, const char *path)
 {
@@ -461,7 +463,8 @@ set_value(struct reading *r, const char *name, const char *value)
     for (size_t i = 0; i < KEY_COUNT; i++) {
         if (strcmp(KEYS[i].name, name) != 0)
             continue;
-        /* A secret and the path of its file count as one key. */
+        /* Keys such as cluster-token and cluster-token-file set the same value, so they
+         * share one element of key_sources. */
         size_t row = KEYS[i].type == KEY_SECRET_FILE ? i - 1 : i;
         enum source earlier = r->key_sources[row];
         if (earlier != SOURCE_NONE && earlier != r->source)

@@ -18,7 +18,7 @@
 #define CONFIG_NETWORK_THREADS_MAX 64
 #define NODE_ID_MAX                1000000
 #define CONFIG_BOOT_ID_FILE        "/proc/sys/kernel/random/boot_id"
-/* The argument of --config that selects the environment alone, without a file. */
+/* With `--config env`, holdfastd reads only environment variables and no file. */
 #define CONFIG_ENVIRONMENT         "env"
 
 /* The client listeners. The configuration keys, the startup checks and the sockets are
@@ -61,7 +61,8 @@ struct config_listen {
 };
 
 struct config {
-    /* The path of the configuration file, or CONFIG_ENVIRONMENT, for messages. */
+    /* The name of the configuration in error messages. It is the path of the file, or
+     * CONFIG_ENVIRONMENT. */
     char *file;
     uint64_t node_id;
     char *cluster_token;

@@ -59,10 +59,11 @@ tickets_derive_key(struct tickets *t,
     return is_valid;
 }
 
-/* Returns true if no reload has replaced the TLS context. A handshake that began before a
- * reload must not get a ticket under the new secrets, because its session would then
- * outlive the old certificate. Call this function after deriving the key, because a reload
- * can happen between the two calls. */
+/* Returns true if `context` is still the listener's TLS context, which a certificate
+ * reload replaces. A handshake that began before a reload must not get a ticket under
+ * the new secrets, because its session would then outlive the old certificate. Call
+ * this function after tickets_derive_key(), so that it also detects a reload that
+ * happened just before the key was derived. */
 static bool
 is_current(struct tickets *t, const SSL_CTX *context)
 {
@@ -150,8 +151,7 @@ hash_file(EVP_MD_CTX *hash, const char *path)
     uint8_t block[4096];
     bool is_hashed = file != NULL;
     int size = 0;
-    /* The file's size bounds this loop. OpenSSL has just loaded the same CA file to its
-     * end. */
+    /* This loop ends, because OpenSSL has just read the same CA file to its end. */
     while (is_hashed && (size = BIO_read(file, block, sizeof(block))) > 0)
         is_hashed = EVP_DigestUpdate(hash, block, (size_t)size) == 1;
     BIO_free(file);

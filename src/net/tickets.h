@@ -31,7 +31,7 @@
 
 struct tickets {
     pthread_mutex_t lock; /* Protects the other fields. */
-    /* The TLS context to which the secrets belong. The pointer is only compared. */
+    /* The TLS context to which the secrets belong. It is never dereferenced. */
     const SSL_CTX *context;
     uint8_t cluster_secret[TICKET_SECRET_BYTES];
     uint8_t process_secret[TICKET_SECRET_BYTES];

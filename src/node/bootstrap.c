@@ -64,8 +64,8 @@ node_describe_bootstrap(const struct node *n, char *out, size_t size)
     bytes_fini(&text);
 }
 
-/* Returns true if the node has caught up with the log and has every archive and backlog
- * segment that any node can supply. */
+/* Returns true if the node has caught up with the log, and has copied every archive and
+ * backlog segment that it can get from other nodes. */
 static bool
 has_all_data(struct node *n)
 {

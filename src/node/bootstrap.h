@@ -1,6 +1,8 @@
-/* Follows a node that started without data, from its first question to the peers until
- * it has all of the cluster's data. raft/bootstrap.h makes the decisions. This module
- * logs them and keeps the node from reporting that it is ready. Core thread only. */
+/* Tracks the progress of a node that started without data, until the node has all of
+ * the cluster's data. Such a node asks its peers whether a cluster exists, and
+ * raft/bootstrap.h decides whether it creates a cluster or rejoins one. This module
+ * logs those decisions, and keeps the node from reporting that it is ready. Core thread
+ * only. */
 #ifndef HF_NODE_BOOTSTRAP_H
 #define HF_NODE_BOOTSTRAP_H
 

@@ -165,7 +165,8 @@ node_watch_members(struct node *n, uint64_t now_ms)
      * no longer apply. */
     cluster_set_features(n->cluster, node_features(n));
     if (n->bootstrap.is_incomplete) {
-        /* Connect to the members that the peers report while the log is still empty. */
+        /* While this node's log is empty, it learns the member list from its peers.
+         * Connect to the members in that list. */
         struct rlog_members members;
         node_members(n, &members);
         cluster_set_members(n->cluster, &members);
@@ -190,9 +191,10 @@ void
 node_on_peer_hello(struct node *n, uint64_t peer)
 {
     struct cluster_peer_info info;
-    /* A newly initialized node whose peer already has data may be a voter that lost its
-     * disk. With auto-init that is impossible, because the node asked all members before it
-     * initialized its directory. */
+    /* If this node is newly initialized but a peer already has data, this node may be a
+     * voter that lost its disk, so it must not vote until it has caught up. A node with
+     * auto-init needs no such check, because it asked all members for their data before
+     * it initialized its directory. */
     if (n->config->is_auto_init || cluster_peer(n->cluster, peer, &info) != ST_OK ||
         (info.features & (CLUSTER_FEATURE_NEW | CLUSTER_FEATURE_EMPTY)) != 0 ||
         !rlog_mark_empty(replica_rlog(n->replica)))

@@ -42,8 +42,10 @@ struct startup {
 /* The progress of a node that started without data (bootstrap.c). */
 struct bootstrap {
     bool is_incomplete; /* True until the node has all of the cluster's data. */
-    bool was_blank;     /* True if the node was blank in the previous iteration. */
-    bool must_found;    /* True if the node has stopped in order to create a cluster. */
+    /* True if the node had neither a log nor a term in the previous event loop
+     * iteration. */
+    bool was_blank;
+    bool must_found; /* True if the node has stopped in order to create a cluster. */
     /* The applied index when the node first caught up with the leader's log, or 0 before
      * that. */
     uint64_t caught_up_index;

@@ -43,9 +43,10 @@ init_data(const struct config *c, bool is_json)
     if (data_become_owner(c->data_dir) != EXIT_DONE)
         return EXIT_FAILED;
     config_cluster_id(c, cluster_id);
-    /* A node with auto-init assumes that it has lost nothing if its log has the first
-     * entry (node_on_peer_hello()). Only the node may therefore write that entry, after it
-     * has asked its peers. */
+    /* With auto-init, leave the log empty. The node writes the first entry itself,
+     * after its peers have confirmed that no cluster exists. If the entry were written
+     * here, a node that had lost its disk would assume that it had lost nothing (see
+     * node_on_peer_hello()). */
     enum status st = c->is_auto_init
                          ? disk_init_blank(c->data_dir, c->node_id, cluster_id, &error)
                          : disk_init(c->data_dir, c->node_id, cluster_id,

@@ -423,8 +423,9 @@ log_trial_run(struct log_trial *trial,
     /* Each iteration skips one more record, so the size of the log bounds this loop. */
     while (st == ST_OK && (st = try_remaining(&a)) == ST_OK && !a.report->is_finished)
         st = skip_failed(&a);
-    /* The last child process skipped records and wrote error texts only in its own memory.
-     * The parent applies the same entries again to get those results. */
+    /* The last child process applied the remaining entries, but the records that it
+     * skipped and their error texts stayed in its own memory. This process applies the
+     * same entries again to obtain them. */
     if (st == ST_OK && a.report->has_failures)
         st = apply_through(&a, disk_entries_info(entries)->last_index);
     if (trial->failure_count > 0)

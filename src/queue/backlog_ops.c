@@ -492,7 +492,9 @@ static bool
 claim_id(const struct queue *q, struct message *stored)
 {
     const struct message *resident = queue_message(q, &stored->id);
-    /* IMPORT_MISSING_QUEUE can stand for a different queue in each message. */
+    /* Two messages with the same id and source queue are duplicates. However,
+     * IMPORT_MISSING_QUEUE means that the source queue is unknown, so two messages with
+     * that value may come from different queues. */
     if (resident != NULL && stored->delivery.source_queue != IMPORT_MISSING_QUEUE &&
         resident->delivery.source_queue == stored->delivery.source_queue)
         return false;

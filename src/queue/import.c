@@ -125,8 +125,9 @@ settings_are_valid(const uint64_t *settings)
 {
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
         const struct setting_info *info = setting_info(id);
-        /* Accept values down to 1 for the settings of the base WebSocket protocol, because
-         * the configuration file can set them below their usual minimum. */
+        /* Accept values down to 1 for the settings that the base WebSocket protocol
+         * defines. A queue can have such a value, because the defaults in the
+         * configuration file may be below a setting's usual minimum. */
         uint64_t min = id < SETTING_BASE_COUNT && info->min > 1 ? 1 : info->min;
         if (settings[id] < min || settings[id] > setting_hard_max(id))
             return false;
@@ -226,10 +227,11 @@ import_frame_put(struct bytes *out, const struct import_frame *frame)
     end_frame(out, start);
 }
 
-/* Decodes an IMPORT_MESSAGE frame, and returns false if it is invalid. A corrupt body is
- * accepted only if the message was dead-lettered as corrupt (DEAD_DAMAGED). The delivery count
- * must have space to grow, because a snapshot cannot be loaded if that count has wrapped around to
- * a value below delivery.deliveries_before. */
+/* Decodes an IMPORT_MESSAGE frame, and returns false if it is invalid. A corrupt body
+ * is accepted only if the message was dead-lettered as corrupt (DEAD_DAMAGED). The
+ * delivery count must be at most INT32_MAX, so that later deliveries cannot overflow
+ * it. An overflow could make the count smaller than delivery.deliveries_before, and a
+ * snapshot with such a message cannot be loaded. */
 static bool
 get_message(struct reader *r, struct import_frame *frame)
 {
@@ -252,7 +254,8 @@ get_archived(struct reader *r, struct record_publish *publish)
            publish->envelope.size > 0 && record_publish_is_intact(publish);
 }
 
-/* Decodes and validates the fields that follow the frame's name. */
+/* Decodes the fields that are specific to frame->type. Returns false if they are
+ * invalid. */
 static bool
 get_fields(struct reader *r, struct import_frame *frame)
 {

@@ -14,26 +14,29 @@
 #define IMPORT_FRAME_HEADER_BYTES 5
 /* The maximum size of a frame's contents. The record for such a frame fits in a log entry. */
 #define IMPORT_FRAME_MAX_BYTES    (29u << 18)
-/* Stands for a queue that does not exist in the target cluster. No queue can have this number. */
+/* The queue number that an import stores for a reference to a queue that does not exist
+ * in the target cluster. No real queue has this number. */
 #define IMPORT_MISSING_QUEUE      UINT32_MAX
 
 enum import_frame_type {
     IMPORT_HEADER = 1,
     IMPORT_MESSAGE = 2,  /* A waiting message or a dead letter. */
     IMPORT_PRODUCER = 3, /* A producer without its in-flight window. */
-    /* A deduplication id, or one publish in the in-flight window of a producer. */
+    /* Data for recognizing a retried publish. It is a deduplication id, or one of a
+     * producer's recent sequence numbers (queue/producer.h). */
     IMPORT_PUBLISHED = 4,
     IMPORT_POSITION = 5, /* The topic's next sequence number and its times. */
     IMPORT_ARCHIVED = 6, /* The next message in the topic's archive. */
-    IMPORT_BINDING = 7,  /* A subscription of the queue, or one to the topic. */
+    IMPORT_BINDING = 7,  /* A subscription that involves the imported queue or topic. */
     /* Names a queue that sent its dead letters to the imported queue. */
     IMPORT_DEAD_SOURCE = 8,
 };
 
 /* The definition of an imported queue or topic. The slices are borrowed. */
 struct import_queue {
-    /* create.logins has the current credentials. The dead-letter-queue setting in `create`
-     * is ignored, because dead_letter_queue replaces it. */
+    /* create.logins has the current credentials. The dead-letter-queue setting in
+     * `create` is ignored. The field dead_letter_queue below identifies that queue by
+     * name instead. */
     struct record_queue_create create;
     struct previous_login previous_logins[ROLE_COUNT];
     struct slice dead_letter_queue; /* The name of that queue, or empty. */
@@ -45,8 +48,9 @@ struct import_queue {
 
 struct import_header {
     uint32_t format_version; /* The format version of the exported state. */
-    /* Identifies the exported state. Two streams with the same header must be identical byte
-     * for byte. */
+    /* Identifies the data from which the stream was exported, so that an interrupted
+     * import resumes only with the same stream. Two streams with the same header must
+     * be identical byte for byte. */
     struct slice source;
     /* 2 for a dedicated queue (queue/subscription.h), whose NAME.dlq is then the second element
      * of `queues`. Otherwise 1. */
@@ -64,16 +68,18 @@ struct import_frame {
         struct {
             uint8_t
                 queue; /* The index of the message's queue in import_header.queues. */
-            uint64_t
-                segment; /* The segment id that is part of the checksum of `stored`. */
+            /* The backlog segment id that is needed to verify the checksum in
+             * `stored`. */
+            uint64_t segment;
             struct stored_message stored; /* Encoding uses only stored.encoded. */
         } message;
         struct record_producer producer;
         struct record_published published;
         struct record_topic_position position;
         struct record_publish archived; /* Encoding uses only archived.encoded. */
-        /* binding.position.cursor is ignored. If binding.position.from_ms is not 0, the
-         * subscription still needs the topic's messages from that time on. */
+        /* For IMPORT_BINDING, the subscription. binding.position.cursor is ignored. If
+         * binding.position.from_ms is not 0, the subscription must read the topic's
+         * archive from that time on. */
         struct subscription_fields binding;
     };
 };
@@ -97,14 +103,16 @@ enum status import_frame_next(struct slice *bytes,
 
 /* --- State operations --- */
 
-/* Applies an IMPORT_MESSAGE record and returns the new message, which is charged to the queue's
- * tenant. A message whose id is in use is handled as in backlog_page_in(). Returns NULL if the
- * message is discarded as a duplicate. */
+/* Applies an IMPORT_MESSAGE record and returns the new message, which is charged to the
+ * queue's tenant. If q already has a message with the same id, the new message gets
+ * another id or is discarded as a duplicate, as backlog_page_in() describes. Returns
+ * NULL if it is discarded. */
 struct message *
 import_message(struct state *s, struct queue *q, const struct record_import *fields);
 
-/* Applies an IMPORT_PUBLISHED record. If the record has a deduplication id, q must not
- * already have a deduplication id for the message fields->id. */
+/* Applies an IMPORT_PUBLISHED record, so that q recognizes a retry of that publish. If
+ * fields->dedup is not empty, q must not already store a deduplication id for the
+ * message with the id fields->id. */
 void import_published(struct state *s,
                       struct queue *q,
                       const struct record_published *fields);

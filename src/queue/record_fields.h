@@ -124,14 +124,17 @@ struct record_producer {
 
 /* The fields of IMPORT_MESSAGE (queue/import.h). */
 struct record_import {
-    /* `order` and `source_queue` override the values that are encoded in `stored`. */
+    /* The message's position in the delivery order, and the number of the queue that
+     * dead-lettered it. Both override the values that are encoded in `stored`. */
     uint64_t order;
     uint32_t source_queue;
-    uint64_t segment;    /* The segment id that is part of the checksum of `stored`. */
+    /* The backlog segment id that is needed to verify the checksum in `stored`. */
+    uint64_t segment;
     struct slice stored; /* One stored message (queue/stored_message.h). */
 };
 
-/* The fields of IMPORT_PUBLISHED, with which a queue recognizes the retry of an earlier publish. */
+/* The fields of IMPORT_PUBLISHED. The record describes a publish from before the
+ * import, so that the imported queue recognizes a retry of that publish. */
 struct record_published {
     struct uuid id; /* The id of the published message. */
     uint64_t received_ms;
@@ -140,7 +143,8 @@ struct record_published {
     struct slice dedup; /* The deduplication id, or empty. */
 };
 
-/* The fields of TOPIC_POSITION. struct topic (queue/topic.h) explains the times. */
+/* The fields of TOPIC_POSITION. last_ms and since_ms set the fields of the same names
+ * in struct topic (queue/topic.h). */
 struct record_topic_position {
     uint64_t sequence; /* The sequence number of the topic's next message. */
     uint64_t last_ms;
@@ -366,8 +370,9 @@ struct queue_task {
     uint64_t before_ms;
     /* For a replay, messages that were accepted before this time are skipped. */
     uint64_t from_ms;
-    /* For a replay, the progress in the archive. For an import, cursor.position is the offset in
-     * the import stream, and cursor.sequence is a hash that identifies that stream. */
+    /* For a replay, the position reached in the topic's archive. For an import,
+     * cursor.position is the offset reached in the import stream (queue/import.h), and
+     * cursor.sequence is a hash that identifies that stream. */
     struct cursor cursor;
     uint32_t topic; /* For a replay, the queue number of the topic. Otherwise 0. */
     /* `reasons` and `key` select messages by dead-letter reason and message key, as in

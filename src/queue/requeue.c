@@ -198,8 +198,8 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
      * delivery instead. */
     bool must_subtract =
         !counts || (how->is_node_loss && m->delivery.node_losses == UINT8_MAX);
-    /* message_extend() reinstates a lease without counting a delivery, so the message may
-     * have no delivery in this queue that can be subtracted. */
+    /* The message's delivery count in this queue can be 0, because message_extend()
+     * reinstates a lease without counting a delivery. */
     if (must_subtract && message_own_deliveries(m) > 0)
         position.deliveries--;
     if (how->is_retry && position.delivery.retries < LIMIT_RETRIES)

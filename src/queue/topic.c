@@ -73,8 +73,9 @@ topic_next_location(const struct queue *q, uint64_t received_ms)
     uint64_t max_bytes = q->settings[SETTING_ARCHIVE_MAX_BYTES];
     if (max_bytes == 0)
         return (struct archive_location){.is_archived = false};
-    /* topic_undo() restores a segment's last_ms from the topic's last_ms. A message may therefore
-     * continue a segment only if the two are equal, which topic_set_position() can change. */
+    /* Start a new segment if the last segment's last_ms differs from the topic's, which
+     * can happen after topic_set_position(). topic_undo() needs the two to be equal,
+     * because it restores the segment's value from the topic's. */
     if (last == NULL || last->last_ms != t->last_ms ||
         last->size_bytes >= ARCHIVE_SEGMENT_BYTES ||
         last->size_bytes >= max_bytes / SEGMENTS_MIN ||
@@ -253,8 +254,8 @@ topic_set_position(struct state *s,
 {
     assert(topic_position_fits(t, position) && "the record moves a topic backwards");
     (void)undo_topic(s, t);
-    /* since_ms is the time from which the archive is complete. It must not move back if this
-     * cluster has already trimmed the start of the imported archive. */
+    /* The archive has every message from since_ms on. If this cluster has already
+     * deleted the oldest imported segments, since_ms must therefore not decrease. */
     bool is_trimmed = topic_seek(t, 0).position > 0;
     t->since_ms = min_u64(max_u64(position->since_ms, is_trimmed ? t->since_ms : 0),
                           position->last_ms + 1);

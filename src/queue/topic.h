@@ -127,8 +127,9 @@ void topic_publish(struct state *s,
                    const struct record_publish *publish,
                    void (*waits_cb)(void *ctx, struct message *m),
                    void *ctx);
-/* Returns true if topic_set_position() accepts the position. If the topic has archived messages or
- * subscriptions, the position must not be before the topic's current position. t may be NULL. */
+/* Returns true if `position` may be passed to topic_set_position(). If the topic has
+ * archived messages or subscriptions, its sequence number and last_ms must not
+ * decrease. t may be NULL. */
 bool topic_position_fits(const struct topic *t,
                          const struct record_topic_position *position);
 /* Applies a TOPIC_POSITION record. */

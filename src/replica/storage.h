@@ -60,9 +60,9 @@ storage_find_lack(const struct replica *r, enum store_kind kind, uint64_t except
  * segment, because storage_find_lack() finds that another member may lack segments. */
 bool storage_needs(const struct replica *r, uint64_t node);
 
-/* Returns true if this node has every archive and backlog segment that any node can supply.
- * Returns false until this node's stores have reported their status for the log up to
- * `index`. */
+/* Returns true if this node has copied every archive and backlog segment that it can
+ * get from other nodes. Returns false until the archive store and the backlog store
+ * have reported their status for the log entries up to `index`. */
 bool storage_is_complete(const struct replica *r, uint64_t index);
 
 /* Asks a store for its status now. Returns a number that identifies this poll for

@@ -175,9 +175,10 @@ stop(struct dev *d, int code)
     node_stop(d->node);
 }
 
-/* Stops the node, also on SIGHUP, which a closed terminal sends. If the user's command is running,
- * the signal goes to the command instead, so that the command can still use the node while it
- * cleans up. A second signal kills the command. */
+/* Handles SIGINT, SIGTERM and SIGHUP (a closed terminal) by stopping the node. If the
+ * user's command is running, forwards the signal to the command instead, so that the
+ * command can still use the node while it cleans up. A second signal kills the
+ * command. */
 static void
 signal_cb(uv_signal_t *handle, int number)
 {

@@ -23,12 +23,12 @@ int dev_open(int argc,
              struct dev **ret_dev,
              struct config **ret_config) MUST_USE;
 
-/* Takes over the signals of the opened node, and starts waiting until the node is ready. Call
- * it before node_run(). */
+/* Replaces the stop signal handlers of the opened node n with those of --dev, and
+ * starts to poll for the node's readiness. Call it before node_run(). */
 void dev_attach(struct dev *d, struct node *n);
 
-/* Blocks the signals again, and terminates the user's command if it still runs. Call it after
- * node_run() and before node_close(). */
+/* Blocks the stop signals again, as dev_open() did, and terminates the user's command
+ * if it is still running. Call it after node_run() and before node_close(). */
 void dev_detach(struct dev *d);
 
 /* Removes the directory if it is temporary, and frees d. node_code is the node's exit code.

@@ -43,7 +43,8 @@ struct dev {
     bool is_json;
 
     uint16_t ports[DEV_PORT_COUNT]; /* A 0 is replaced by a free port. */
-    /* Sockets that are bound to the ports but do not listen, or -1. */
+    /* The sockets that reserve `ports` for the node. Each is bound but does not listen.
+     * An element without a socket is -1. */
     int reservations[DEV_PORT_COUNT];
     char dir[PATH_MAX]; /* The absolute path, or empty until the directory exists. */
     int dir_fd;         /* Holds the lock on the directory, or is -1. */
@@ -57,8 +58,9 @@ struct dev {
     bool was_command_signalled;
     bool
         ignores_hangup; /* True if the process inherited an ignored SIGHUP, as from nohup. */
-    mode_t user_umask; /* The inherited umask, which the user's command gets. */
-    int code;          /* The exit code if the node itself stops cleanly. */
+    /* The umask with which holdfastd started. The user's command runs with it. */
+    mode_t user_umask;
+    int code; /* The exit code if the node itself stops cleanly. */
 };
 
 /* Prints an error message on standard error and returns false. */

@@ -46,7 +46,8 @@ describe(const struct dev *d, struct endpoints_text *t)
         {"HOLDFAST_ACCESS_KEY", d->key},
         {"HOLDFAST_CA", d->config->cluster_ca},
         {"AWS_ENDPOINT_URL", t->urls[DEV_SQS]},
-        /* If these two were inherited, their values would override AWS_ENDPOINT_URL. */
+        /* Also set the variables for SQS and SNS, because values inherited from the
+         * user's environment would override AWS_ENDPOINT_URL. */
         {"AWS_ENDPOINT_URL_SQS", t->urls[DEV_SQS]},
         {"AWS_ENDPOINT_URL_SNS", t->urls[DEV_SQS]},
         {"AWS_ACCESS_KEY_ID", t->key_id},

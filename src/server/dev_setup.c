@@ -74,9 +74,10 @@ address_of(const struct dev *d, size_t id)
     return id == DEV_CLUSTER ? LOOPBACK : dev_listen_address(d);
 }
 
-/* Binds a socket to a port, or to a free port if the number is 0. The socket stays open so that
- * the kernel does not give a free port to another process before the node listens on it.
- * SO_REUSEADDR lets the node bind the same port. */
+/* Reserves the port d->ports[id] by binding a socket to it. If that port is 0, the
+ * kernel chooses a free one. The socket stays open, so that the kernel does not assign
+ * the port to another process before the node listens on it. SO_REUSEADDR lets the node
+ * bind the same port. */
 static bool
 reserve_port(struct dev *d, size_t id)
 {
@@ -289,8 +290,9 @@ take_chosen_key(struct dev *d)
     return true;
 }
 
-/* Saves the chosen key or a random key for a new data directory. For an existing data directory,
- * reads the saved key unless the user has chosen one. */
+/* Ensures that d->key has an access key. If the user has not specified one, reads the
+ * file access-key, or generates a random key if that file does not exist. For a new
+ * data directory (is_new), saves the key in that file. */
 static bool
 complete_key(struct dev *d, bool is_new)
 {
@@ -346,7 +348,8 @@ build_config(struct dev *d)
     char text[DEV_PATH_BYTES];
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
         add(&v, files[i].key, path_of(d, files[i].value, text));
-    /* The path of a Unix socket is limited to about 100 bytes. /proc offers a short alias. */
+    /* The path of a Unix socket is limited to about 100 bytes. If the path is too long,
+     * refer to the directory through its file descriptor in /proc. */
     if (strlen(path_of(d, "control.sock", text)) >=
         sizeof((struct sockaddr_un *)NULL)->sun_path)
         (void)snprintf(text, sizeof text, "/proc/%d/fd/%d/control.sock", (int)getpid(),

@@ -219,8 +219,9 @@ assertion_failed_cb(void *ctx, const char *assertion)
     _exit(1);
 }
 
-/* Turns the closed data directory of a blank node into that of a new cluster (rule FOUND
- * in docs/internals/raft.md). Logs the result and returns true on success. */
+/* Creates a new cluster by writing the initial members to the data directory of a node
+ * that has neither a log nor a term (rule FOUND in docs/internals/raft.md). The
+ * directory must be closed. Logs the result and returns true on success. */
 static bool
 found_cluster(const struct config *c)
 {

@@ -85,9 +85,9 @@ struct backup {
     uint64_t bytes; /* The snapshot's size at the last check. */
     /* The remaining fields belong to the pool thread during BACKUP_LISTING. */
     uv_work_t work;
-    /* True for a backup of a single queue. Such a backup sends only the backlog
-     * segments of the queues that backup_includes() selects, whose numbers are in
-     * `queues`. */
+    /* True for a backup of a single queue. `queues` then has the numbers of that queue
+     * and its related queues (backup_includes()), and the backup omits the backlog
+     * segments of all other queues. */
     bool is_filtered;
     uint32_t queue_count;
     uint32_t queues[FENCE_GROUP_MAX];

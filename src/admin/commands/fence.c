@@ -1,8 +1,8 @@
-/* Implements "queue fence", which reports or advances the source cluster's side of a move
- * (broker/fence.h). holdfastctl sends it for "queue move" and "topic move".
- *
- * Each step is idempotent and names the move by its id, so a delayed request cannot affect a later
- * move of the same queue. */
+/* Implements the admin command "queue fence". While holdfastctl moves a queue or topic
+ * to another cluster, it sends this command to the source cluster to read or change the
+ * phase of the move (broker/fence.h). Each request is idempotent. A request that
+ * changes the phase includes the id of the move, so a delayed request cannot affect a
+ * later move of the same queue. */
 #include "broker/fence.h"
 #include "admin/args.h"
 #include "admin/authz.h"
@@ -167,7 +167,8 @@ plan(struct command *command, const struct queue *q, struct fence_group *ret_gro
     return false;
 }
 
-/* Returns true if a fence may change from one phase to another. */
+/* Returns true if a move to another cluster may go from the phase `from` to the phase
+ * `to`. A change to FENCE_NONE aborts the move. */
 static bool
 may_advance(enum fence_phase from, enum fence_phase to, bool is_forced)
 {
@@ -176,9 +177,10 @@ may_advance(enum fence_phase from, enum fence_phase to, bool is_forced)
     return to == from + 1;
 }
 
-/* Returns true if `planned`, the group that must move with q now, has as many members as
- * when the move began. The group can change, because settings and subscriptions can change
- * while the queues are draining. */
+/* Returns true if the number of queues and topics in q's move is still correct.
+ * `planned` lists those that would have to move with q now. That list can change after
+ * the move has begun, because settings and subscriptions can still be changed in the
+ * phase FENCE_DRAINING. */
 static bool
 is_unchanged(const struct state *s,
              const struct queue *q,

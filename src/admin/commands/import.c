@@ -1,5 +1,6 @@
-/* Implements the commands through which holdfastctl sends an import stream to the leader
- * (broker/import.h). The stream's bytes are base64 arguments. */
+/* Implements the commands through which holdfastctl imports a queue or topic into a
+ * running cluster (broker/import.h). holdfastctl sends the serialized queue or topic to
+ * the leader in chunks, as base64 arguments. */
 #include "broker/import.h"
 
 #include "admin/args.h"

@@ -267,8 +267,9 @@ handle_key_export(struct command *command)
     command_reply(command);
 }
 
-/* Creates the access key that handle_key_export() has encoded. Returns ST_EXISTS if a key has that id,
- * and otherwise the result of broker_set_access(). */
+/* Creates an access key from `encoded`, which handle_key_export() has produced. Returns
+ * ST_INVALID if `encoded` is malformed, ST_EXISTS if a key with the same id exists, and
+ * otherwise the result of broker_set_access(). */
 static enum status
 import_key(struct replica *replica, struct slice encoded, uint64_t *ret_batch)
 {

@@ -1,9 +1,10 @@
-/* Implements queue restore and topic restore. A holdfastd child process converts the backup to an
- * import stream, and this file sends that stream to the leader in chunks.
+/* Implements "queue restore" and "topic restore". A holdfastd child process converts
+ * the backup to an import stream (queue/import.h), which is one serialized queue or
+ * topic. This file sends the stream to the leader in chunks.
  *
- * Each reply contains the offset up to which the stream is replicated, and the offset at which the
- * leader expects the next chunk. Only the bytes after the first offset are retained, which are at
- * most one message and one chunk. */
+ * Each reply says how much of the stream has been replicated, and at which offset the
+ * leader expects the next chunk. The bytes that are not yet replicated stay in memory,
+ * so that they can be sent again. They amount to at most one message and one chunk. */
 #include "ctl/commands/import.h"
 
 #include "base/limits.h"
@@ -35,14 +36,16 @@ struct sender {
     const struct options *o;
     struct import_result *result;
     struct daemon_pipe exporter;
-    struct bytes window;    /* The part of the stream that may still have to be sent. */
-    uint64_t window_offset; /* The stream offset of `window`, excluding the header. */
-    struct bytes encoded;   /* The current chunk in base64, with a terminating NUL. */
+    struct bytes window; /* The part of the stream that may still have to be sent. */
+    /* The offset of `window` in the stream, counted from the end of the header
+     * frame. */
+    uint64_t window_offset;
+    struct bytes encoded; /* The current chunk in base64, with a terminating NUL. */
     struct progress progress;
     /* The next three fields come from the last reply. */
     uint64_t next_offset;
     uint64_t total;
-    char waits_for[256]; /* Why the leader accepts no more data now, or empty. */
+    char waits_for[256]; /* The leader's reason for pausing the import, or empty. */
 };
 
 /* --- Requests --- */
@@ -144,7 +147,8 @@ drop(struct bytes *b, size_t size)
     b->size -= size;
 }
 
-/* Returns the base64 text for `size` bytes of the window from index `at` on. */
+/* Encodes `size` bytes of s->window, starting at index `at`, as base64. The result is
+ * valid until the next call. */
 static const char *
 encode(struct sender *s, size_t at, size_t size)
 {
@@ -178,7 +182,8 @@ send_header(struct sender *s)
     return code;
 }
 
-/* Discards the replicated bytes, and fills the window until it has the next chunk or the stream
+/* Removes from s->window the bytes that the cluster has replicated. Then reads from the
+ * holdfastd child process until s->window contains the next chunk or the stream
  * ends. */
 static enum ctl_exit
 advance_window(struct sender *s)

@@ -56,7 +56,8 @@ struct fence_status {
     bool is_settled;
     struct member *members;
     size_t member_count;
-    struct bytes keys; /* The JSON array of the ids of the clients' access keys. */
+    /* A JSON array with the ids of the access keys that may use the moving queues. */
+    struct bytes keys;
 };
 
 struct move {
@@ -72,7 +73,7 @@ struct move {
 
 /* --- Requests --- */
 
-/* Directs the following requests to the cluster, and returns the options to use for them. */
+/* Makes c the destination of later requests, and returns the options for them. */
 static const struct options *
 select_cluster(struct move_cluster *c)
 {
@@ -184,7 +185,9 @@ read_members(struct slice array, struct fence_status *s)
     return is_valid;
 }
 
-/* Sends "queue fence" and replaces *s with the reply. The ids are sent only if m->id is set. */
+/* Sends the command "queue fence" to the cluster c, and replaces s with the reply. Once
+ * the move has an id (m->id), the command includes that id and the target cluster's
+ * id. */
 static enum ctl_exit
 fence(struct move *m,
       struct move_cluster *c,
@@ -223,7 +226,8 @@ step(struct move *m, const char *name)
     return fence(m, &m->source, m->name, name, &m->status);
 }
 
-/* Reads the status again after a pause. Fails if another command has changed the phase. */
+/* Waits POLL_MS, then reads the status of the move from the source cluster. Fails if
+ * another holdfastctl process has aborted or continued the move. */
 static enum ctl_exit
 poll_status(struct move *m)
 {
@@ -336,7 +340,8 @@ cancel_imports(struct move *m)
         struct import_task task = {.id = ""};
         if (has_own_import(member))
             code = find_import(m, member->name, &task);
-        /* Before the commit, a finished import cannot belong to this move. */
+        /* This move finishes its imports only in the phase "committed". In an earlier
+         * phase, a finished import therefore comes from another operation. */
         member->import.is_finished =
             is_phase(&m->status, "committed") && strcmp(task.state, "finished") == 0;
         if (code == CTL_DONE && strcmp(task.state, "running") == 0)
@@ -416,8 +421,9 @@ copy(struct move *m)
     return code;
 }
 
-/* Makes the copies in the target cluster available to clients. The first queue or topic in
- * m->status.members opens last, so that the queues that receive its messages are ready. */
+/* Makes the copies in the target cluster available to clients. They are opened in
+ * reverse order, so that a queue is open before any topic or queue that sends messages
+ * to it. */
 static enum ctl_exit
 open_target(struct move *m)
 {
@@ -432,8 +438,9 @@ open_target(struct move *m)
 
 /* --- The command --- */
 
-/* Checks that the target is another cluster. For a new move, also checks that it has none of the members'
- * names. For a resumed move, checks that the target is the original one. */
+/* Checks that the target cluster differs from the source cluster. For a new move, also
+ * checks that the target has no queue or topic with the name of one that will move. For
+ * a resumed move, checks that the target is the one with which the move began. */
 static enum ctl_exit
 check_target(struct move *m)
 {
@@ -574,7 +581,8 @@ complete(struct move *m, uint64_t *ret_messages)
                  (unsigned long long)total_messages(&m->status));
         code = copy(m);
     }
-    /* m->status has the results of the imports, so it must not be replaced yet. */
+    /* Store this reply in `committed` instead of m->status, because open_target() still
+     * needs the import results in m->status. */
     if (code == CTL_DONE)
         code = fence(m, &m->source, m->name, "committed", &committed);
     status_fini(&committed);
@@ -660,7 +668,8 @@ run_abort(struct move *m)
     return code;
 }
 
-/* Returns the options for requests to the source cluster. They pass no option to the node. */
+/* Returns a copy of o for requests to the source cluster. The copy omits the options of
+ * the move command itself, so that they are not forwarded to the node. */
 static struct options
 plain_options(const struct options *o)
 {
@@ -715,7 +724,8 @@ ctl_move(const struct options *o, int argc, char **argv)
     if (code == CTL_DONE && is_phase(&m->status, "absent"))
         code = ctl_fail(o, CTL_NOT_FOUND, "there is no %s '%s'",
                         is_topic ? "topic" : "queue", argv[0]);
-    /* The user may resume a move under the name of any member. */
+    /* To resume a move, the user may name any of the queues and topics that move
+     * together. Always continue under the name of the first one. */
     if (code == CTL_DONE && m->status.member_count > 0)
         memcpy(m->name, m->status.members[0].name, sizeof m->name);
     memcpy(m->id, m->status.move, sizeof m->id);

@@ -20,9 +20,10 @@ enum ctl_exit move_request(struct move_cluster *c,
                            const char *const *argv,
                            enum ctl_exit tolerated,
                            struct control_reply *reply) MUST_USE;
-/* Ensures that the target cluster has the source's access keys whose ids are in the JSON array `ids`,
- * according to the option --keys in o. If is_check is true, changes nothing and only reports the keys
- * that prevent the move. On failure, prints an error and returns the exit code. */
+/* Checks that the target cluster has the source cluster's access keys whose ids are in
+ * the JSON array `ids`. `--keys copy` copies the missing keys, and `--keys ignore`
+ * skips the check. If is_check is true, only reports the results and copies nothing. On
+ * failure, prints an error and returns the exit code. */
 enum ctl_exit move_keys(const struct options *o,
                         struct move_cluster *source,
                         struct move_cluster *target,

@@ -12,8 +12,9 @@
 /* A reply to "key export". */
 struct exported_key {
     struct control_reply reply;
-    struct json_object
-        fields; /* Borrows from the reply. Has no members if the key does not exist. */
+    /* The JSON members of `reply`, which owns their text. Empty if the access key
+     * does not exist. */
+    struct json_object fields;
 };
 
 static enum ctl_exit
@@ -76,7 +77,8 @@ move_key(const struct options *o,
         code = export_key(target, id, &there);
     bool is_missing = there.reply.exit == CTL_NOT_FOUND;
     if (code != CTL_DONE || reply_text(&here.fields, "secret").size == 0) {
-        /* No client can use a key that was deleted meanwhile, or that has no secret. */
+        /* Skip the key after an error. Also skip a key that has been deleted from the
+         * source cluster or has no secret, because no client can use it. */
     } else if (is_missing && o->keys == NULL) {
         code = ctl_fail(o, CTL_REFUSED,
                         "clients may use the access key '%s', which the target cluster "
@@ -118,7 +120,7 @@ move_keys(const struct options *o,
     if (ids.size == 0 || (o->keys != NULL && strcmp(o->keys, "ignore") == 0))
         return CTL_DONE;
     while (code == CTL_DONE && reply_next(&ids, &element)) {
-        /* An id needs no escapes, so it is the text between the quotes. */
+        /* An access key id never contains JSON escapes, so just remove the quotes. */
         char id[LIMIT_ACCESS_ID_BYTES + 1];
         (void)snprintf(id, sizeof id, "%.*s",
                        element.size < 2 ? 0 : (int)element.size - 2,

@@ -62,8 +62,9 @@ add_host(const struct options *o,
     return CTL_DONE;
 }
 
-/* Returns true if host refers to whichever machine uses it. The function does not resolve
- * names, because Debian maps a machine's own public name to 127.0.1.1. */
+/* Returns true if host is "localhost", a loopback address or a wildcard address such as
+ * 0.0.0.0. The function does not resolve names, because Debian maps a machine's own
+ * public name to 127.0.1.1. */
 static bool
 is_loopback(const char *host)
 {
@@ -201,9 +202,9 @@ find_changed_option(const struct options *o, const struct setup_dir *d)
     return NULL;
 }
 
-/* Handles `setup create` for a setup directory that already exists. It only saves the
- * holdfastctl context (the connection settings), which is the only step that an interrupted
- * `setup create` can have missed. */
+/* Handles `setup create` if the setup directory is already complete. After checking
+ * that the arguments match the directory, saves the holdfastctl context (the connection
+ * settings). An interrupted `setup create` can have missed only that last step. */
 static enum ctl_exit
 create_again(const struct options *o,
              struct setup_dir *d,
@@ -489,7 +490,8 @@ choose_nodes(const struct options *o,
     return CTL_DONE;
 }
 
-/* Runs `setup install --renew` on a node through --via, with its new bundle as input. */
+/* Runs `setup install --renew` on a node through SSH or the command in --via. Passes
+ * the node's new bundle (its settings and certificates) on standard input. */
 static enum ctl_exit
 push_bundle(const struct options *o,
             const struct setup_dir *d,

@@ -264,8 +264,9 @@ warn_of_expiry(const struct options *o, const char *name, const struct setup_pai
     X509_free(cert);
 }
 
-/* Reads the CA NAME.pem, or generates it for a new cluster. Its private key is optional.
- * The operator's own files take precedence over those in the setup directory. */
+/* Reads the CA certificate NAME.pem, and its private key NAME.key if that exists. Files
+ * in the --certs directory take precedence over those in the setup directory. For a new
+ * cluster, generates the CA unless --certs supplies it. */
 static enum ctl_exit
 load_ca(const struct options *o,
         struct setup_dir *d,
@@ -350,7 +351,8 @@ setup_dir_configure(const struct options *o, struct setup_dir *d)
     return code;
 }
 
-/* Generates d->server for all nodes, the queue domain and the names in --dns. */
+/* Generates d->server, the server certificate that all nodes share. It covers every
+ * node's host, the queue domain and the names in --dns. */
 static enum ctl_exit
 generate_server(const struct options *o, struct setup_dir *d)
 {
@@ -523,7 +525,8 @@ put_url(const struct setup_node *node, struct bytes *out)
     bytes_put_u8(out, 0);
 }
 
-/* Returns true if the context lists the default admin port of one of d's nodes. */
+/* Returns true if the URLs of the holdfastctl context c include the default admin URL
+ * of one of d's nodes. */
 static bool
 has_node_url(const struct setup_dir *d, const struct context *c)
 {
@@ -538,8 +541,8 @@ has_node_url(const struct setup_dir *d, const struct context *c)
     return is_found;
 }
 
-/* Sets the context's URLs to the admin ports of d's nodes. Any node can serve a command,
- * so the nodes that do not fit are left out. */
+/* Sets c->url to the admin URLs of d's nodes. If the list is too long for c->url, omits
+ * the last nodes. That is harmless, because any node can serve a command. */
 static void
 set_urls(const struct setup_dir *d, struct context *c)
 {
@@ -577,7 +580,8 @@ setup_dir_context(const struct options *o,
             "context delete %s'",
             d->context, d->is_new ? "choose another name with --dir, or " : "",
             d->context);
-    /* URLs that the operator has changed, for example to a load balancer, are kept. */
+    /* Keep the URLs if the operator has replaced them, for example with the URL of a
+     * load balancer. */
     if (c->url[0] == '\0' || has_node_url(d, c))
         set_urls(d, c);
     c->ca[0] = '\0';
@@ -664,8 +668,8 @@ write_new(const struct options *o, struct setup_dir *d)
     return code;
 }
 
-/* Renames ca.pem after the operator has switched to certificates of a public CA, so that
- * the context no longer uses the file. */
+/* Renames ca.pem to ca.pem.old after the operator has switched to certificates from a
+ * public CA. Without ca.pem, the saved holdfastctl context trusts the system's CAs. */
 static enum ctl_exit
 retire_ca(const struct options *o, const struct setup_dir *d)
 {

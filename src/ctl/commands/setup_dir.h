@@ -52,7 +52,8 @@ struct setup_dir {
     char token[65];
     struct admin_key admin_key;
     struct setup_pair cluster_ca;
-    /* The CA of the server certificates. It is empty if the system's CAs apply. */
+    /* The CA that signs the server certificates. It is empty if they come from a public
+     * CA that the system already trusts. */
     struct setup_pair ca;
     /* The generated server certificate. All nodes share it, so that clients can resume a
      * TLS session at any node. */
@@ -71,14 +72,18 @@ enum ctl_exit setup_dir_load(const struct options *o, struct setup_dir *d) MUST_
 enum ctl_exit setup_dir_begin(const struct options *o,
                               struct setup_dir *d,
                               const struct setup_nodes *members) MUST_USE;
-/* Applies the options --days, --dns, --queue-domain and --certs to d, if they are given.
- * Then reads the CAs. For a new cluster, generates those that --certs does not supply. */
+/* Applies the options --days, --dns, --queue-domain and --certs to d, if they are
+ * given. Then reads the CAs for node certificates and for server certificates. For a
+ * new cluster, generates each CA that the --certs directory does not contain. */
 enum ctl_exit setup_dir_configure(const struct options *o,
                                   struct setup_dir *d) MUST_USE;
-/* Builds the bundle of d->nodes.nodes[index] in memory. The bundle uses the operator's own
- * certificates if they exist, and generated certificates otherwise. If the node is neither
- * an initial member nor a member that the running cluster has reported, the bundle makes it
- * join `members`, which must include the node. */
+/* Builds the bundle (the settings and certificates) of d->nodes.nodes[index] in memory.
+ * The bundle uses the operator's own certificates if they exist, and generated
+ * certificates otherwise.
+ *
+ * If the node is neither an initial member nor a known member of the running cluster,
+ * the bundle configures it as a joining node. `members` lists the nodes that it then
+ * dials, and must include the node itself. */
 enum ctl_exit setup_dir_issue(const struct options *o,
                               struct setup_dir *d,
                               size_t index,
@@ -87,10 +92,11 @@ enum ctl_exit setup_dir_issue(const struct options *o,
  * setup_dir_save_context(). */
 enum ctl_exit setup_dir_save(const struct options *o, struct setup_dir *d) MUST_USE;
 
-/* Builds the context for the cluster's admin ports. The access key comes from the saved
- * context if there is one, because the operator may have replaced the first key. Fails if
- * a context of that name belongs to another cluster. The caller releases ret_context
- * with context_fini() in every case. */
+/* Builds the holdfastctl context (the connection settings) for the cluster's admin
+ * ports. If the context is already saved, keeps its access key, because the operator
+ * may have replaced the initial admin key. Fails if a saved context with the same name
+ * belongs to another cluster. The caller releases ret_context with context_fini() in
+ * every case. */
 enum ctl_exit setup_dir_context(const struct options *o,
                                 const struct setup_dir *d,
                                 struct context *ret_context) MUST_USE;

@@ -88,8 +88,8 @@ get_config(const struct install *in, const char *key, char out[PATH_MAX])
     }
 }
 
-/* Returns true if the configuration key names the file `name` in the configuration
- * directory. */
+/* Returns true if `key` in the existing configuration file is set to the path of the
+ * file `name` in the configuration directory. */
 static bool
 is_configured_file(const struct install *in, const char *key, const char *name)
 {
@@ -173,8 +173,9 @@ find_machine(struct install *in)
     return CTL_DONE;
 }
 
-/* Compares the existing configuration with the bundle, and sets in->is_configured. A file
- * without a real cluster token is the package's sample, which may be replaced. */
+/* Checks that an existing configuration file belongs to the bundle's cluster and node,
+ * and sets in->is_configured. If the file has no cluster token or only "change-me", it
+ * is the sample that the package installed, and may be replaced. */
 static enum ctl_exit
 check_identity(struct install *in)
 {
@@ -288,9 +289,10 @@ check_host(const struct install *in)
     return CTL_DONE;
 }
 
-/* Checks one peer, and sets ret_is_running if it answers. A closed port is normal, because
- * the nodes are installed one after another. A joining node also tolerates an unreachable
- * peer, because it may be the replacement for that peer. */
+/* Checks that a peer is reachable and presents a valid certificate, and sets
+ * ret_is_running if it answers. A closed port is not an error, because the nodes are
+ * installed one after another. If this node is joining a cluster, an unreachable peer
+ * is not an error either, because this node may be replacing it. */
 static enum ctl_exit
 check_peer(const struct install *in,
            const struct setup_node *peer,
@@ -555,9 +557,10 @@ systemctl(const struct install *in, const char *verb)
                     command);
 }
 
-/* Waits until the listener `key` presents the certificate in pem, because a node keeps its
- * old certificate if it cannot load the new one. Skips a listener that the configuration
- * does not open on all addresses. */
+/* Waits until a listener presents the certificate in pem. `key` is the listener's
+ * configuration key, such as admin-listen. The check is needed because a node keeps its
+ * old certificate if it cannot load the new one. The check connects to 127.0.0.1, so it
+ * is skipped unless the listener is bound to all addresses. */
 static enum ctl_exit
 wait_for_certificate(const struct install *in, const char *key, const char *pem)
 {
@@ -612,7 +615,8 @@ apply_to_service(struct install *in)
     if (code == CTL_DONE)
         code = wait_for_certificate(in, "cluster-listen",
                                     in->bundle.text[BUNDLE_CLUSTER_PEM]);
-    /* The admin port is the one client listener that is open without a leader. */
+    /* Check the server certificate on the admin port, because the other client ports
+     * may be closed while the cluster has no leader. */
     if (code == CTL_DONE && is_configured_file(in, "tls-cert", "server.pem"))
         code = wait_for_certificate(in, "admin-listen",
                                     in->bundle.text[BUNDLE_SERVER_PEM]);

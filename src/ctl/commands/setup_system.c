@@ -196,7 +196,8 @@ is_local(const char *address)
 {
     char own[SETUP_NAME_BYTES];
     struct ifaddrs *all = NULL;
-    /* Debian maps a machine's own name to 127.0.1.1, which no interface lists. */
+    /* Treat all of 127.0.0.0/8 as local. Debian maps a machine's own name to 127.0.1.1,
+     * which getifaddrs() does not return. */
     bool is_found = strncmp(address, "127.", 4) == 0;
     if (getifaddrs(&all) != 0)
         return is_found;

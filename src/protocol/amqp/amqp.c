@@ -310,7 +310,8 @@ client_of(const struct rpc_msg *rpc)
     return origin.client;
 }
 
-/* Returns true if rpc is a close or a rejection that the fence of a queue has caused. */
+/* Returns true if rpc closes a link or rejects a request because the queue is being
+ * moved or imported (broker/fence.h). */
 static bool
 is_for_fenced_queue(const struct rpc_msg *rpc)
 {

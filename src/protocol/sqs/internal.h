@@ -49,9 +49,9 @@ struct sqs_saved {
 /* The saved state of one batch entry, or of the only entry of a single-message
  * action. */
 struct saved_entry {
-    /* The validation error of this entry, or FAULT_NONE. An invalid entry is omitted
-     * from the API request, and a copy of its error text follows this struct in the
-     * saved state. The copy has text_size bytes, including the NUL. */
+    /* The validation error of this batch entry, or FAULT_NONE. An invalid entry is not
+     * sent to the broker. Its error text is stored directly after this struct and has
+     * text_size bytes, including the NUL. */
     struct sqs_error error;
     uint16_t text_size;
     uint8_t id_size;

@@ -334,9 +334,9 @@ queue_attributes_conflict(const struct api_request *reply)
     struct reader r = reader_of(metadata_slice(reply->metadata));
     struct metadata_entry entry = {
         METADATA_ATTRIBUTE, slice_from_text(REDRIVE_POLICY), {NULL, 0}};
-    /* The error names the attribute that differs from the existing queue. `entry`
-     * starts as RedrivePolicy, because that attribute sets dead-letter-queue, the only
-     * setting that can differ and has no row in `table`. */
+    /* Find the name of the attribute that differs from the existing queue. If `table`
+     * has no row for the differing setting, that setting is dead-letter-queue, and
+     * `entry` keeps its initial name, RedrivePolicy. */
     if (!metadata_next(&r, &entry))
         for (size_t i = 0; i < COUNT; i++)
             if (table[i].shape != SHAPE_REPORTED &&

@@ -106,9 +106,9 @@ read_texts(struct entry_parser *e)
         read_attributes(e);
 }
 
-/* Reads publish i of the batch. `forgotten` is the "producerack" field of the batch
- * header. The client will not retry publishes up to that sequence number. Returns false
- * if memory is exhausted. */
+/* Reads publish i of the batch. `forgotten` is the sequence number up to which the
+ * client will not retry any publish. It comes from the field "producerack" in the batch
+ * header. Returns false if memory is exhausted. */
 static bool
 read_publish(struct reader *in,
              uint64_t forgotten,

@@ -23,9 +23,10 @@
 #define LONG_BYTES        (3 * OUTPUT_RECORD_BYTES)
 /* The maximum size of a frame up to its body, including the header. */
 #define BEFORE_BODY_MAX   512
-/* A delivery joins the previous delivery's batch only if that batch's frame and the new
- * message are each smaller than this size. The batch then stays within the protocol's
- * size limit, even if the body grows when it is converted to raw bytes. */
+/* A delivery is appended to the previous batch frame only if that frame and the new
+ * message are each smaller than this size. The extended frame then stays within the
+ * protocol's size limit, even if converting the message body to raw bytes makes the
+ * body larger. */
 #define EXTEND_MAX_BYTES  OUTPUT_RECORD_BYTES
 
 /* Completes the frame at offset begin, compressing it if it is large enough and
