@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
+import { copyFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -44,6 +45,7 @@ const sendFence = (cluster, ...args) => send(cluster, "queue", "fence", ...args)
 async function fence(name, ...phases) {
   const ids = [randomUUID(), (await sendFence(target, name, "status")).cluster];
   for (const phase of phases) await sendFence(source, name, phase, ...ids);
+  return ids[0];
 }
 
 const sqs = (cluster, action, name, more = {}, key = cluster.info.access_key) =>
@@ -137,6 +139,28 @@ test("a topic moves with its subscribed queues, their dead letters and their acc
   assert.equal(show(target, "news-bound").messages, 3);
   succeeds(move("topic", "news"));
   succeeds(ctl("queue", "delete", "news-own", "--yes"));
+});
+
+test("a move stops before its commit if the target lacks a subscription or a dead-letter link", async () => {
+  source.ctl(1, "topic", "create", "feed");
+  for (const name of ["feed-bound", "work", "work-dead"]) source.ctl(1, "queue", "create", name);
+  // This backup predates the links, so its import has the same result as an import whose links the target rejects.
+  const unlinked = join(source.dir, "unlinked.backup");
+  succeeds(ctl("backup", unlinked));
+  source.ctl(1, "subscription", "bind", "feed-bound", "--topic", "feed");
+  source.ctl(1, "queue", "set", "work", "dead-letter-queue=work-dead");
+  for (const name of ["topics/feed", "work"])
+    copyFileSync(unlinked, join(source.dir, `holdfast-move-${await fence(name, "draining", "closed")}.backup`));
+
+  fails(move("topic", "feed"), /accepted only 0 of the 1 subscriptions of topics\/feed.*repeat the command/);
+  assert.equal((await sendFence(source, "topics/feed", "status")).phase, "closed");
+  succeeds(move("topic", "feed"));
+  assert.equal(target.ctl(1, "subscription", "list", "--topic", "feed").subscriptions.length, 1);
+
+  fails(move("queue", "work"), /work does not send its dead letters to work-dead/);
+  succeeds(move("queue", "work", "--abort"));
+  assert.equal(show(source, "work").move_phase, undefined);
+  assert.equal((await sendFence(target, "work", "status")).phase, "absent");
 });
 
 test("a moved topic does not repeat the messages that it accepted at the time of the backup", async () => {

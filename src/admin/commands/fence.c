@@ -49,6 +49,18 @@ put_keys(struct json_writer *w, const struct state *s, const struct fence_group 
     json_array_end(w);
 }
 
+/* Writes the links through which q sends messages to other queues. holdfastctl compares them
+ * between the source and the target cluster before it commits a move. */
+static void
+put_links(struct json_writer *w, const struct command *command, const struct queue *q)
+{
+    const struct queue *to =
+        queue_dead_target(replica_state(command->node->replica), q);
+    json_put_u64(w, "subscriptions",
+                 q->topic != NULL ? q->topic->subscription_count : 0);
+    json_put_string(w, "dead_letter_queue", to != NULL ? to->name : "");
+}
+
 static void
 put_members(struct json_writer *w,
             const struct command *command,
@@ -65,6 +77,7 @@ put_members(struct json_writer *w,
         json_put_string(w, "name", q->name);
         json_put_string(w, "kind", command_kind_name(command_kind_of(command, q)));
         json_put_u64(w, "messages", q->counts.messages);
+        put_links(w, command, q);
         json_object_end(w);
     }
     json_array_end(w);
@@ -92,6 +105,8 @@ reply(struct command *command,
         put_id(&w, "move", &q->fence.move);
         put_id(&w, "target", &q->fence.target);
     }
+    if (q != NULL)
+        put_links(&w, command, q);
     put_members(&w, command, group);
     if (has_keys)
         put_keys(&w, replica_state(command->node->replica), group);

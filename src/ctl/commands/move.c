@@ -37,12 +37,19 @@
 #define DEFAULT_DRAIN_SECS 10
 #define ID_BYTES           (UUID_TEXT_SIZE + 1)
 
+/* The links through which a queue or topic sends messages to other queues. */
+struct links {
+    uint64_t subscriptions;
+    char dead_letter_queue[STORED_NAME_BYTES + 1]; /* Empty if there is none. */
+};
+
 /* One of the queues and topics that move together. In this file, "member" never means a
  * cluster node. */
 struct member {
     char name[STORED_NAME_BYTES + 1];
     char kind[16];
     uint64_t messages;
+    struct links links;
     struct import_result import;
 };
 
@@ -54,6 +61,7 @@ struct fence_status {
     char target[ID_BYTES];
     uint64_t in_flight;
     bool is_settled;
+    struct links links; /* The links of the queue or topic that the request named. */
     struct member *members;
     size_t member_count;
     /* A JSON array with the ids of the access keys that may use the moving queues. */
@@ -164,6 +172,14 @@ is_phase(const struct fence_status *s, const char *phase)
 }
 
 static bool
+read_links(const struct json_object *o, struct links *ret_links)
+{
+    ret_links->subscriptions = reply_u64(o, "subscriptions");
+    return reply_copy_text(o, "dead_letter_queue", ret_links->dead_letter_queue,
+                           sizeof ret_links->dead_letter_queue);
+}
+
+static bool
 read_members(struct slice array, struct fence_status *s)
 {
     struct json_object o;
@@ -178,7 +194,8 @@ read_members(struct slice array, struct fence_status *s)
         struct member *member = &s->members[s->member_count++];
         is_valid = reply_parse(element, &o) &&
                    reply_copy_text(&o, "name", member->name, sizeof member->name) &&
-                   reply_copy_text(&o, "kind", member->kind, sizeof member->kind);
+                   reply_copy_text(&o, "kind", member->kind, sizeof member->kind) &&
+                   read_links(&o, &member->links);
         member->messages = reply_u64(&o, "messages");
     }
     json_object_fini(&o);
@@ -209,7 +226,7 @@ fence(struct move *m,
             !reply_copy_text(&o, "phase", s->phase, sizeof s->phase) ||
             !reply_copy_text(&o, "move", s->move, sizeof s->move) ||
             !reply_copy_text(&o, "target", s->target, sizeof s->target) ||
-            !read_members(reply_array(&o, "members"), s))
+            !read_links(&o, &s->links) || !read_members(reply_array(&o, "members"), s))
             code = ctl_fail(m->o, CTL_FAILED, "cannot parse the node's reply");
         s->in_flight = reply_u64(&o, "in_flight");
         s->is_settled = reply_bool(&o, "settled");
@@ -391,9 +408,42 @@ expected_messages(const struct fence_status *s, const struct member *member)
     return messages;
 }
 
+/* Checks that the member's copy in the target cluster has the same links as the original. An import
+ * skips a link that it cannot create, and a resumed import does not try again. If a link is missing,
+ * this function therefore deletes the backup file, so that the next attempt starts a new copy. */
+static enum ctl_exit
+check_links(struct move *m, const struct member *member)
+{
+    struct fence_status there = {.members = NULL};
+    const struct links *wanted = &member->links;
+    enum ctl_exit code = fence(m, &m->target, member->name, "status", &there);
+    struct links found = there.links;
+    status_fini(&there);
+    if (code != CTL_DONE)
+        return code;
+    if (found.subscriptions < wanted->subscriptions)
+        code = ctl_fail(m->o, CTL_REFUSED,
+                        "the target cluster has accepted only %llu of the %llu "
+                        "subscriptions of %s. If it is at its limit for subscriptions, "
+                        "delete unused ones there. If a quota is exceeded, raise it. "
+                        "Then repeat the command, which starts the copy again",
+                        (unsigned long long)found.subscriptions,
+                        (unsigned long long)wanted->subscriptions, member->name);
+    else if (strcmp(found.dead_letter_queue, wanted->dead_letter_queue) != 0 &&
+             wanted->dead_letter_queue[0] != '\0')
+        code = ctl_fail(m->o, CTL_REFUSED,
+                        "in the target cluster, %s does not send its dead letters to "
+                        "%s. Repeat the command, which starts the copy again, and do "
+                        "not delete or change either queue there during the move",
+                        member->name, wanted->dead_letter_queue);
+    if (code != CTL_DONE)
+        (void)unlink(m->file);
+    return code;
+}
+
 /* Copies the moving queues and topics to the target cluster, where clients cannot use them
- * yet, and checks each queue's message count. The import itself verifies the checksum of
- * each message. */
+ * yet, and checks each queue's message count and links. The import itself verifies the
+ * checksum of each message. */
 static enum ctl_exit
 copy(struct move *m)
 {
@@ -417,6 +467,12 @@ copy(struct move *m)
                             "delete %s, and repeat the command",
                             member->name, (unsigned long long)expected,
                             (unsigned long long)member->import.messages, m->file);
+    }
+    /* A link can be complete only after both of its ends have been imported. */
+    for (size_t i = 0; i < m->status.member_count && code == CTL_DONE; i++) {
+        const struct member *member = &m->status.members[i];
+        if (has_own_import(member) && !member->import.is_finished)
+            code = check_links(m, member);
     }
     return code;
 }
