@@ -195,6 +195,31 @@ disk_begin_directory(const char *dir, int *ret_dir_fd, struct disk_error *e)
 }
 
 enum status
+disk_mark_restoring(const char *dir, int dir_fd, struct disk_error *e)
+{
+    static const char text[] = "restore\n";
+    struct disk_sys sys;
+    disk_fill_system(&sys, NULL);
+    return disk_replace_file(&sys, dir_fd, "initialising", (const uint8_t *)text,
+                             sizeof text - 1) != 0
+               ? fail(dir, e)
+               : ST_OK;
+}
+
+/* Returns true if disk_mark_restoring() has marked the directory and the restore has not finished. */
+static bool
+is_restoring(const char *dir)
+{
+    struct stat stat;
+    int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd < 0)
+        return false;
+    bool is_marked = fstatat(dir_fd, "initialising", &stat, 0) == 0 && stat.st_size > 0;
+    close(dir_fd);
+    return is_marked;
+}
+
+enum status
 disk_finish_directory(const char *dir,
                       int dir_fd,
                       const struct disk_meta *meta,
@@ -311,6 +336,13 @@ disk_init_blank(const char *dir,
 {
     struct disk_meta meta = {.node_id = node_id, .rejoin = DISK_REJOIN_WAITING};
     memset(ret_error, 0, sizeof *ret_error);
+    if (is_restoring(dir)) {
+        disk_error_set(ret_error,
+                       "%s: a restore into this directory has not finished: repeat the "
+                       "restore, or empty the directory to start without the backup",
+                       dir);
+        return ST_EXISTS;
+    }
     return create_directory(dir, meta, cluster_id, NULL, ret_error);
 }
 

@@ -24,7 +24,8 @@ enum status disk_join(const char *dir,
                       struct disk_error *ret_error) MUST_USE;
 
 /* Creates the data directory of a blank node (raft/bootstrap.h), which has an empty log
- * and the term 0. Returns ST_EXISTS, ST_FULL or ST_IO like disk_init(). */
+ * and the term 0. Returns ST_EXISTS, ST_FULL or ST_IO like disk_init().
+ * Also returns ST_EXISTS if a restore into dir has not finished. */
 enum status disk_init_blank(const char *dir,
                             uint64_t node_id,
                             const uint8_t cluster_id[DISK_CLUSTER_ID_BYTES],

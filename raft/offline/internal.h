@@ -9,6 +9,11 @@
  * contents that are not from an interrupted initialization, ST_FULL or ST_IO. */
 enum status
 disk_begin_directory(const char *dir, int *ret_dir_fd, struct disk_error *e) MUST_USE;
+
+/* Records that a restore is filling the directory that disk_begin_directory() has opened, so
+ * that disk_init_blank() rejects it. Returns ST_FULL or ST_IO on failure. */
+enum status
+disk_mark_restoring(const char *dir, int dir_fd, struct disk_error *e) MUST_USE;
 /* Creates empty log and snapshots directories. Returns 0, or -1 with errno set. */
 int disk_create_dirs(int dir_fd);
 /* Durably writes the boot and meta files and marks the directory as complete. Returns

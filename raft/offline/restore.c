@@ -66,6 +66,8 @@ static enum status
 begin(struct disk_restore *s, struct disk_error *e)
 {
     enum status st = disk_begin_directory(s->dir, &s->dir_fd, e);
+    if (st == ST_OK)
+        st = disk_mark_restoring(s->dir, s->dir_fd, e);
     if (st != ST_OK)
         return st;
     if (disk_create_dirs(s->dir_fd) != 0)

@@ -188,16 +188,25 @@ create_dir(struct dev *d)
 }
 
 /* Creates and locks the directory. A directory with unrelated files is rejected, because --dev
- * replaces certificates at every start. */
+ * replaces certificates at every start. A directory that other users can write to is rejected,
+ * because they could supply their own CA or access key. */
 static bool
 open_dir(struct dev *d)
 {
     char path[DEV_PATH_BYTES];
+    struct stat info;
     if (!create_dir(d))
         return false;
     d->dir_fd = open(d->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (d->dir_fd < 0)
+    if (d->dir_fd < 0 || fstat(d->dir_fd, &info) != 0)
         return dev_fail("%s: %s", d->dir, strerror(errno));
+    if (info.st_uid != geteuid())
+        return dev_fail("%s: another user owns this directory: choose a new --dir",
+                        d->dir);
+    if ((info.st_mode & (S_IWGRP | S_IWOTH)) != 0)
+        return dev_fail("%s: other users can write to this directory: choose a new "
+                        "--dir, or check its files and run chmod go-w on it",
+                        d->dir);
     if (flock(d->dir_fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
         return dev_fail("%s: another holdfastd uses this directory: stop it, or choose "
                         "another --dir",

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -131,11 +131,15 @@ test("bad input gives one error that names the fix, and leaves no files", async 
   await once(taken, "listening");
   const { port } = taken.address();
   const foreign = join(base, "foreign");
-  mkdirSync(foreign);
+  mkdirSync(foreign, 0o700);
+  const shared = join(base, "shared");
+  mkdirSync(shared);
+  chmodSync(shared, 0o777);
   writeFileSync(join(foreign, "server.key"), "precious");
   for (const [args, status, expected] of [
     [["--port", `sqs=${port}`], 1, new RegExp(`port ${port} on 127.0.0.1 is in use: .*--port sqs=PORT`)],
     [["--dir", foreign], 1, /choose a new or empty --dir/],
+    [["--dir", shared, "--", "true"], 1, /other users can write to this directory: .*chmod go-w/],
     [["--key", "test"], 1, /--key: expected ID:SECRET/],
     [["--host", "a b"], 1, /not a host name or address: a b/],
     [["--port", "4566"], 2, /expected NAME=PORT/],

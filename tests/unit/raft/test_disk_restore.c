@@ -158,6 +158,19 @@ START_TEST(init_removes_the_remains_of_an_interrupted_restore)
 }
 END_TEST
 
+START_TEST(an_interrupted_restore_does_not_become_a_blank_node)
+{
+    struct disk_restore_options o = options(INDEX);
+    struct disk_restore *interrupted;
+    ck_assert_int_eq(disk_restore_begin(&o, &interrupted, &g.error), ST_OK);
+    disk_restore_abandon(interrupted);
+    ck_assert_int_eq(disk_init_blank(g.dir, 1, o.cluster_id, &g.error), ST_EXISTS);
+    ck_assert_ptr_nonnull(strstr(g.error.text, "repeat the restore"));
+    restore(INDEX);
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+}
+END_TEST
+
 START_TEST(the_backup_id_is_stored_with_a_checksum)
 {
     uint8_t backup_id[DISK_BACKUP_ID_BYTES];
@@ -237,6 +250,7 @@ suite_disk_restore(void)
     tcase_add_test(tc, a_non_member_is_rejected);
     tcase_add_test(tc, an_interrupted_restore_cannot_be_opened_but_can_be_repeated);
     tcase_add_test(tc, init_removes_the_remains_of_an_interrupted_restore);
+    tcase_add_test(tc, an_interrupted_restore_does_not_become_a_blank_node);
     tcase_add_test(tc, the_backup_id_is_stored_with_a_checksum);
     tcase_add_test(tc, an_open_snapshot_stays_readable_after_its_deletion);
     tcase_add_test(tc, the_reader_rejects_a_corrupt_chunk);
