@@ -343,6 +343,16 @@ groups:
           description: holdfastctl notifications shows the reason and the task's progress.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-task-has-ended-or-failed
 
+      # Adjust `for` to the time that your largest queue needs to move.
+      - alert: HoldfastMoveOrRestoreStalled
+        expr: sum(holdfast_problems{kind=~"move-stalled|import-stalled"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: An unfinished move or restore keeps a queue unavailable
+          description: holdfastctl problems names the queue and the command that resumes or aborts the operation.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-move-or-restore-has-stalled
+
       - alert: HoldfastAuditFlooded
         expr: sum(increase(holdfast_events_dropped_total[1h])) > 1000
         labels: {severity: warning}

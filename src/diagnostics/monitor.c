@@ -108,7 +108,7 @@ add_queue(struct monitor *v, const struct queue *q, uint64_t now_ms)
                                      ? reading_of(q, now_ms)
                                      : (struct rates_reading){.at_ms = v->at_ms};
     sq->number = q->number;
-    sq->sample.delivered_ms = sq->sample.caught_up_ms = now_ms;
+    sq->sample.delivered_ms = sq->sample.caught_up_ms = sq->sample.advanced_ms = now_ms;
     sq->sample.dead_lettered_ms =
         q->notified.dead_since > 0 ? now_ms : q->notified.dead_ms;
     rates_init(&sq->rates, &first);
@@ -197,7 +197,12 @@ monitor_queues(struct monitor *v,
         sq = drop_below(v, sq, q->number);
         if (sq == NULL || sq->number != q->number)
             sq = add_queue(v, q, now_ms);
+        enum fence_phase move_phase = sq->sample.move_phase;
+        uint64_t import_bytes = sq->sample.import_bytes;
         sample_read_queue(&sq->sample, s, b, q, now_ms);
+        if (sq->sample.move_phase != move_phase ||
+            sq->sample.import_bytes != import_bytes)
+            sq->sample.advanced_ms = now_ms;
         if (broker_is_leading(b)) {
             record_changes(sq, q, now_ms);
             find_slowest(sq, q, 1 + ROUND_SESSIONS / s->queue_count, now_ms);

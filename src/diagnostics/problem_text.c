@@ -13,6 +13,7 @@
 #include "diagnostics/groups.h"
 #include "diagnostics/rates.h"
 #include "diagnostics/reasons.h"
+#include "queue/fence.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -903,6 +904,48 @@ task_failed(struct problem_text *s, const struct problem_subject *of)
            "moved are not moved back.");
 }
 
+static bool
+is_about_topic(const struct problem_subject *of)
+{
+    return of->name != NULL && name_is_topic(slice_from_text(of->name));
+}
+
+static void
+move_stalled(struct problem_text *s, const struct problem_subject *of)
+{
+    enum fence_phase phase = of->queue->move_phase;
+    bytes_printf(
+        &s->text, "A move to another cluster remains in the phase '%s', so %s.",
+        fence_phase_name(phase),
+        phase == FENCE_DRAINING ? "nothing is delivered" : "clients are rejected");
+    bytes_put_text(&s->cause,
+                   "The move command was interrupted, or it is still copying.");
+    bytes_printf(&s->next, "If the command has ended, resume it with 'holdfastctl %s",
+                 is_about_topic(of) ? "topic" : "queue");
+    advise(s, of, " move NAME --to CONTEXT'.");
+    if (phase != FENCE_COMMITTED)
+        bytes_put_text(&s->next, " To cancel the move, add --abort.");
+}
+
+static void
+import_stalled(struct problem_text *s, const struct problem_subject *of)
+{
+    char task[UUID_TEXT_SIZE + 1] = "";
+    uuid_format(&of->queue->import_task, task);
+    bytes_put_text(&s->text,
+                   "An import is making no progress, and clients are rejected.");
+    bytes_put_text(&s->cause,
+                   "A restore or a move from another cluster was interrupted, "
+                   "or it is waiting for space or for other queues.");
+    bytes_printf(&s->next, "Resume a restore with 'holdfastctl %s",
+                 is_about_topic(of) ? "topic" : "queue");
+    advise(s, of, " restore NAME FILE'");
+    bytes_printf(&s->next,
+                 ", or delete the incomplete copy with 'holdfastctl task cancel %s'. "
+                 "Resume or abort a move in its source cluster.",
+                 task);
+}
+
 void
 problem_text_init(struct problem_text *s,
                   enum problem_kind kind,
@@ -927,6 +970,8 @@ problem_text_init(struct problem_text *s,
         [PROBLEM_ARCHIVE] = archive,
         [PROBLEM_BACKLOG_MISSING] = backlog_missing,
         [PROBLEM_UNREADABLE] = unreadable,
+        [PROBLEM_MOVE_STALLED] = move_stalled,
+        [PROBLEM_IMPORT_STALLED] = import_stalled,
         [PROBLEM_FAILING] = failing,
         [PROBLEM_NEARLY_FULL] = nearly_full,
         [PROBLEM_MISSED] = missed,

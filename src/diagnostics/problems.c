@@ -28,6 +28,8 @@
  * fires within a minute of the failures. */
 #define FAILING_MS              15000
 #define MANY_DEAD_LETTERS       20
+/* A move or import becomes a problem if it does not advance for this long. */
+#define STALLED_MS              (5 * MINUTE_MS)
 /* A past event counts as a problem for this long. */
 #define RECENT_MS               HOUR_MS
 
@@ -175,9 +177,9 @@ failing_severity(const struct queue_sample *f, uint64_t now_ms)
 /* Sets at most one of the problems "no-consumer", "growing" and "backlog".
  *
  * Dead letters from other queues are expected to wait, so they raise none of these
- * problems. Neither do messages that wait behind an unreadable segment or in a paused queue,
- * because more consumers would not help. For the same reason, "deliveries-failing" replaces
- * "growing" and "backlog" when it is critical.
+ * problems. Neither do messages that wait behind an unreadable segment or in a queue that is
+ * paused, moving or being imported, because more consumers would not help. For the same reason,
+ * "deliveries-failing" replaces "growing" and "backlog" when it is critical.
  *
  * A consumer that uses short polling has no session or waiting poll, so a recent delivery also
  * counts as proof of a consumer. "no-consumer" is not raised while a retrying message
@@ -188,7 +190,8 @@ check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {
     uint64_t since_ms = now_ms - f->oldest_age_ms;
     bool is_late = f->oldest_age_ms >= WAIT_MS && !f->has_foreign_dead_letter &&
-                   f->unreadable_segments == 0 && !f->is_delivery_paused;
+                   f->unreadable_segments == 0 && !f->is_delivery_paused &&
+                   f->move_phase == FENCE_NONE && uuid_is_zero(&f->import_task);
     bool has_no_consumer = f->consumers == 0 && f->polls == 0 && f->in_flight == 0 &&
                            !(f->has_key_limit && f->retrying > 0) &&
                            sample_age_ms(f->delivered_ms, now_ms) >= WAIT_MS;
@@ -216,7 +219,12 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
                                                                : f->memory_percent;
     bool is_paused = f->is_paused || f->is_delivery_paused;
     bool is_behind = f->lag > 0 && sample_age_ms(f->caught_up_ms, now_ms) >= WAIT_MS;
+    bool is_stalled = sample_age_ms(f->advanced_ms, now_ms) >= STALLED_MS;
     p->worst = SEVERITY_NONE;
+    set(p, PROBLEM_MOVE_STALLED, warn_if(is_stalled && f->move_phase != FENCE_NONE),
+        f->advanced_ms);
+    set(p, PROBLEM_IMPORT_STALLED,
+        warn_if(is_stalled && !uuid_is_zero(&f->import_task)), f->advanced_ms);
     set(p, PROBLEM_FAILING, failing_severity(f, now_ms), f->failing_since_ms);
     check_waiting(p, f, now_ms);
     set(p, PROBLEM_NEARLY_FULL,

@@ -32,6 +32,8 @@
     X(PROBLEM_ARCHIVE, "archive") \
     X(PROBLEM_BACKLOG_MISSING, "segments-missing") \
     X(PROBLEM_UNREADABLE, "segment-unreadable") \
+    X(PROBLEM_MOVE_STALLED, "move-stalled") \
+    X(PROBLEM_IMPORT_STALLED, "import-stalled") \
     X(PROBLEM_FAILING, "deliveries-failing") \
     X(PROBLEM_NEARLY_FULL, "nearly-full") \
     X(PROBLEM_MISSED, "missed") \

@@ -35,6 +35,16 @@ read_tasks(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
 }
 
 static void
+read_move_and_import(struct queue_sample *f, const struct queue *q)
+{
+    const struct queue_task *task =
+        f->is_subscription_dlq ? NULL : task_running(q, TASK_IMPORT);
+    f->move_phase = q->fence.phase == FENCE_MOVED ? FENCE_NONE : q->fence.phase;
+    f->import_task = task != NULL ? task->id : (struct uuid){0};
+    f->import_bytes = task != NULL ? task->cursor.position : 0;
+}
+
+static void
 read_backlog(struct queue_sample *f, const struct broker *b, const struct queue *q)
 {
     const struct queue_paging paging = broker_queue_paging(q);
@@ -120,6 +130,7 @@ sample_read_queue(struct queue_sample *f,
     f->dedup_ids = q->dedups.count;
     read_failures(f, q, now_ms);
     read_tasks(f, q, now_ms);
+    read_move_and_import(f, q);
     read_backlog(f, b, q);
     read_subscriptions(f, s, q);
 }

@@ -62,6 +62,12 @@ struct queue_sample {
     uint64_t task_failed_ms; /* When the newest task failed, or 0 if it did not. */
     uint64_t task_moved; /* The number of messages that the failed task had moved. */
     unsigned task_failure;
+    /* The phase of an unfinished move to another cluster, or FENCE_NONE. */
+    enum fence_phase move_phase;
+    /* The id of the running import task, or zero. The import of a subscription's NAME.dlq is
+     * reported only for the subscription. */
+    struct uuid import_task;
+    uint64_t import_bytes; /* The offset that the running import has reached, or 0. */
 
     /* The next four fields combine all subscriptions of the queue. is_paused is true if any of
      * them is paused, and the counts are sums. */
@@ -78,6 +84,7 @@ struct queue_sample {
     uint64_t delivered_ms;     /* No message has been delivered since this time. */
     /* The last time at which the subscription had no lag behind its topic. */
     uint64_t caught_up_ms;
+    uint64_t advanced_ms; /* When move_phase or import_bytes last changed. */
     /* The time of an earlier scan, one to two minutes ago. It is used to detect a
      * growing backlog. */
     uint64_t earlier_ms;

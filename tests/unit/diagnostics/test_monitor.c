@@ -3,6 +3,7 @@
 #include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/diagnostics/suites.h"
 
+#include "broker/fence.h"
 #include "diagnostics/browse.h"
 #include "diagnostics/problem_text.h"
 #include "diagnostics/report.h"
@@ -161,6 +162,38 @@ START_TEST(missing_consumer_growth_and_stuck_consumer_are_reported)
     report_problems(new_report(), NULL, NULL);
     expect("[{'kind':'backlog'");
     expect("has had a message in flight for 16 minutes.");
+}
+END_TEST
+
+/* Sets the phase of a move of the queue "demo", and runs one scan. */
+static void
+set_phase(enum fence_phase phase)
+{
+    struct fence_group group = {
+        1, {state_queue_by_name(w.state, slice_from_text("demo"))}};
+    struct queue_fence fence = {.phase = phase, .move.b = {phase != FENCE_NONE}};
+    broker_set_fence(w.b, &group, &fence);
+    pass(0);
+}
+
+START_TEST(a_move_that_stays_in_one_phase_is_reported)
+{
+    send_many(&w, 1);
+    set_phase(FENCE_DRAINING);
+    pass(4 * MINUTE_MS);
+    set_phase(FENCE_CLOSED);
+    pass(4 * MINUTE_MS);
+    report_problems(new_report(), NULL, NULL);
+    expect("'problem_count':0");
+    pass(MINUTE_MS);
+    report_problems(new_report(), NULL, NULL);
+    expect("[{'kind':'move-stalled','severity':'warn','queue':'demo'");
+    expect("holdfastctl queue move demo --to CONTEXT");
+    expect("add --abort");
+    set_phase(FENCE_NONE);
+    report_problems(new_report(), NULL, NULL);
+    bytes_put_u8(&out, 0);
+    ck_assert_ptr_null(strstr((const char *)out.data, "move-stalled"));
 }
 END_TEST
 
@@ -399,6 +432,7 @@ suite_monitor(void)
     tcase_add_test(tc, an_outage_lasts_through_the_backoff_and_ends_with_an_ack);
     tcase_add_test(tc, an_outage_outlasts_the_dead_lettering_of_its_messages);
     tcase_add_test(tc, one_failing_message_is_a_warning_until_it_is_dead_lettered);
+    tcase_add_test(tc, a_move_that_stays_in_one_phase_is_reported);
     tcase_add_test(tc, a_shutdown_is_not_a_failure);
     tcase_add_test(tc, the_third_lost_consumer_is_an_outage);
     tcase_add_test(tc, the_worst_queues_are_listed_and_the_rest_is_summed);

@@ -92,6 +92,9 @@ static const struct {
     {{.task_failed_ms = NOW, .task_moved = 2, .task_failure = FAILURE_TARGET_FULL},
      "warn task-failed: The last task failed after moving 2 messages."},
     {{.task_failed_ms = NOW - HOUR_MS}, ""},
+    {{.import_task.b = {1}, .advanced_ms = NOW - 5 * MINUTE_MS + 1}, ""},
+    {{.import_task.b = {1}, .advanced_ms = NOW - 5 * MINUTE_MS},
+     "warn import-stalled: An import is making no progress, and clients are rejected."},
     {{.waiting = 50, .oldest_age_ms = DAY, .is_delivery_paused = true},
      "warn paused: Delivery is paused, with 50 messages waiting."},
 };
