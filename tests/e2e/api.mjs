@@ -37,9 +37,11 @@ export class Api {
   /** Sends a request and returns the response when its headers arrive. Headers with the value undefined are omitted. */
   open(method, path, { headers, body } = {}) {
     const all = Object.entries({ authorization: `Bearer ${this.key.id}:${this.key.secret}`, ...headers }).filter(([, value]) => value !== undefined);
-    const options = { method, path, ca: this.cluster.ca, agent: false, timeout: 3 * REPLY_MS, headers: Object.fromEntries(all) };
+    // Debian 12's Node.js ignores the method and the path if the URL is passed as a separate argument.
+    const { hostname, port } = new URL(this.cluster.info.nodes[this.nodeId - 1].admin);
+    const options = { hostname, port, method, path, ca: this.cluster.ca, agent: false, timeout: 3 * REPLY_MS, headers: Object.fromEntries(all) };
     return new Promise((done, fail) => {
-      const request = https.request(this.cluster.info.nodes[this.nodeId - 1].admin, options, done);
+      const request = https.request(options, done);
       request.on("error", fail).on("timeout", () => request.destroy(new Error(`${path} timed out`))).end(body);
     });
   }

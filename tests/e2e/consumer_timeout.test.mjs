@@ -80,7 +80,7 @@ test("a stopped worker loses its 8 jobs to an idle one, and a healthy worker kee
 
   stopped.kill("SIGSTOP");
   await until(() => idle.jobs.length >= 8);
-  assert.deepEqual(idle.jobs.toSorted(), jobs);
+  assert.deepEqual([...idle.jobs].sort(), jobs);
 
   // The long job started before the stopped worker logged in, so it has now run for longer than the timeout.
   for (const worker of [healthy, idle]) worker.kill("SIGUSR2");

@@ -100,7 +100,7 @@ test("a new leader learns the identities again, and attributes a lease when it i
 test("a saved session keeps its identity until another client resumes it", async () => {
   await websocket.drop();
   const saved = await until(async () => (await list()).find((row) => row.state === "saved"));
-  assert.deepEqual(summary(saved), sessions()[0].with(1, "saved"));
+  assert.deepEqual(summary(saved), sessions()[0].map((value, i) => (i === 1 ? "saved" : value)));
 
   const hostile = `\x1b[2J"a\\\n\u009b\u202e${"é".repeat(100)}`;
   websocket = await subscribe({ sessionid: websocket.loginReply.sessionid, clientname: hostile, clientlibrary: 7 });

@@ -2,7 +2,7 @@
 // confirmation prompts, completions and tables.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import net from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -70,7 +70,7 @@ const name = (c) => words(c).join(" ");
 const table = () => JSON.parse(ctl(["help", "--json"]).stdout).commands;
 const anyArguments = (c) => {
   const required = c.arguments.replace(/\[[^\]]*\]+/g, "").trim();
-  return required === "" ? [] : required.split(" ").map((w) => ({ "SETTING=VALUE...": "max-tasks=9", "HOST:PORT": "127.0.0.1:1", ROLE: "admin", FILE: c.verb === "restore" ? logins : undefined, DATE: "2026-11-30" })[w] ?? "9");
+  return required === "" ? [] : required.split(" ").map((w) => ({ "SETTING=VALUE...": "max-tasks=9", "HOST:PORT": "127.0.0.1:1", ROLE: "admin", DATE: "2026-11-30" })[w] ?? "9");
 };
 
 before(async () => {
@@ -485,13 +485,19 @@ test("a node that lacks a command is reported as an older version", async () => 
   old.close();
 });
 
-test("an unreadable file gives the permission exit code in every command", () => {
+test("an unreadable file gives the permission exit code in every command", (t) => {
   const file = join(home, "closed");
   writeFileSync(file, "x", { mode: 0o000 });
   const isRoot = process.getuid() === 0; // Root can read every file, so run the command as an unprivileged user.
-  for (const args of [["cert", "show", file], ["data", "init", "--config", file], ["backup", "verify", file], ["restore", program, "--config", file],
+  // That user needs copies of the programs, because the checkout may be in a private directory such as /root.
+  const bin = mkdtempSync(join(tmpdir(), "holdfast-bin-"));
+  t.after(() => rmSync(bin, { recursive: true }));
+  chmodSync(bin, 0o755);
+  copyFileSync(program, join(bin, "holdfastctl"));
+  copyFileSync(programOf("server", "holdfastd"), join(bin, "holdfastd"));
+  for (const args of [["cert", "show", file], ["data", "init", "--config", file], ["backup", "verify", file], ["restore", join(bin, "holdfastd"), "--config", file],
     ["stats", "live", "--url", cluster.info.url, "--login-file", file]]) {
-    const r = spawnSync(program, args, { encoding: "utf8", timeout: 60000, cwd: "/", env: environment({ HOME: "/" }), ...(isRoot ? { uid: 65534, gid: 65534 } : {}) });
+    const r = spawnSync(join(bin, "holdfastctl"), args, { encoding: "utf8", timeout: 60000, cwd: "/", env: environment({ HOME: "/" }), ...(isRoot ? { uid: 65534, gid: 65534 } : {}) });
     assert.equal(r.status, EXIT.denied, `${args.join(" ")}: ${r.stderr}`);
   }
 });

@@ -81,7 +81,7 @@ async function startFaultyNode(t, answer, isAtOnce = false) {
     wss.clients.forEach((c) => c.terminate());
     server.close();
   });
-  there = there.with(1, `wss://localhost:${server.address().port}/`);
+  there = there.map((argument, i) => (i === 1 ? `wss://localhost:${server.address().port}/` : argument));
   return sent;
 }
 

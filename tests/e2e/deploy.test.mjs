@@ -61,7 +61,7 @@ function pathWith(scripts) {
 
 test("sync-project copies a new version, URL and module path, and --check reports stale copies", () => {
   const tree = join(workDir, "project");
-  for (const path of ["configure.ac", "deploy", "src/client", "tests/style/common.py"]) cpSync(join(root, path), join(tree, path), { recursive: true });
+  for (const path of ["configure.ac", "deploy", "docs/guides", "docs/operations", "src/client", "tests/style/common.py"]) cpSync(join(root, path), join(tree, path), { recursive: true });
   const sync = (...args) => run(join(tree, "deploy/sync-project"), args);
   const text = (path) => readFileSync(join(tree, path), "utf8");
   const [, oldModule] = text("src/client/go/go.mod").match(/^module (\S+)/);

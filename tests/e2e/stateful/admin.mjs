@@ -131,8 +131,9 @@ export class Admin {
    */
   request(node, key, method, path, { body, headers, isStream } = {}) {
     return new Promise((done) => {
-      const options = { method, path, agent: this.#agent, headers: { authorization: `Bearer ${key.id}:${key.secret}`, ...headers } };
-      const request = https.request(node.admin, options, (response) => {
+      const { hostname, port } = new URL(node.admin);
+      const options = { hostname, port, method, path, agent: this.#agent, headers: { authorization: `Bearer ${key.id}:${key.secret}`, ...headers } };
+      const request = https.request(options, (response) => {
         let text = "";
         response.setEncoding("utf8").on("error", () => {}).on("close", () => done({ status: response.complete || isStream ? response.statusCode : 0, text }));
         response.on("data", (more) => {
