@@ -41,7 +41,10 @@ async function bad(line, exit, pattern, env) {
 async function fake(t, handler) {
   const server = https.createServer({ cert: readFileSync(path("server.pem")), key: readFileSync(path("server.key")) }, handler);
   await once(server.listen(0, "localhost"), "listening");
-  t.after(() => server.close().closeAllConnections());
+  t.after(() => {
+    server.close();
+    server.closeAllConnections();
+  });
   return `https://localhost:${server.address().port}`;
 }
 
