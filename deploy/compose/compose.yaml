@@ -91,7 +91,7 @@ services:
 
   prometheus:
     profiles: [monitoring]
-    image: docker.io/prom/prometheus:v3.5.0
+    image: prom/prometheus:v3.5.0
     restart: unless-stopped
     volumes:
       - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
@@ -101,7 +101,7 @@ services:
 
   grafana:
     profiles: [monitoring]
-    image: docker.io/grafana/grafana:12.1.0
+    image: grafana/grafana:12.1.0
     restart: unless-stopped
     # Visitors can view the dashboard without signing in. Grafana has no account with a default password.
     environment:
