@@ -10,7 +10,9 @@ import { toJson } from "./random.mjs";
 import { adminRequest, sendAdminRequest } from "./websocket.mjs";
 
 // These commands have no OpenAPI operation. They take no arguments here, and other steps or tests cover them.
-const STREAM_COMMANDS = ["backup stream", "backup state", "backup position", "backup archive", "import begin", "import write", "import finish"];
+const STREAM_COMMANDS = [
+  "backup stream", "backup state", "backup position", "backup archive", "import begin", "import write", "import finish", "queue fence", "key export", "key import",
+];
 const CONTROL_PATH = "/v1/control";
 // A password hash takes about 0.1 s of CPU time, so the run earns one hash in this many steps.
 const STEPS_PER_HASH = 25;

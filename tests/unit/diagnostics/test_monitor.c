@@ -171,7 +171,8 @@ set_phase(enum fence_phase phase)
 {
     struct fence_group group = {
         1, {state_queue_by_name(w.state, slice_from_text("demo"))}};
-    struct queue_fence fence = {.phase = phase, .move.b = {phase != FENCE_NONE}};
+    struct queue_fence fence = {.phase = (uint8_t)phase,
+                                .move.b = {phase != FENCE_NONE}};
     broker_set_fence(w.b, &group, &fence);
     pass(0);
 }
