@@ -221,8 +221,10 @@ describe("a log that contradicts the cluster's", () => {
     for (let i = 0; i < 60; i++) await publisher.ask({ body: `old ${i} ${"y".repeat(1000)}`, durability: 2 });
     publisher.drop();
     await until(() => ask(cluster, 3, "cluster", "status")?.snapshot_index > before.applied_index + 10, 30000);
-    const { term } = ask(cluster, 3, "cluster", "status");
     cluster.run("down");
+    // Read the highest term from the logs, because stopping the nodes transfers leadership and raises the term. The
+    // restored nodes must exceed that term, or node 3 could win an election with its longer log.
+    const term = Math.max(...[1, 2, 3].flatMap((id) => [...nodeLog(cluster, id).matchAll(/ term=(\d+)/g)].map((match) => Number(match[1]))));
     // Restore two of the three nodes from an old copy, so that the majority loses committed entries.
     for (const id of [1, 2]) {
       rmSync(data(cluster, id), { recursive: true });
