@@ -59,7 +59,9 @@ struct fence_obstacle {
 struct fence_obstacle fence_plan(const struct state *s,
                                  const struct queue *root,
                                  struct fence_group *ret_group);
-/* Stores the queues and topics of the move with this id in ret_group. A topic comes first, and a queue precedes its dead-letter queue. */
+/* Stores the queues and topics of the move with this id in ret_group. A topic comes
+ * first. A queue precedes its dead-letter queue, unless the chain of dead-letter queues
+ * is very long or forms a cycle. */
 void fence_members(const struct state *s,
                    const struct uuid *move,
                    struct fence_group *ret_group);
