@@ -54,7 +54,9 @@ struct bound_copies {
         struct uuid id;
         /* True if a consumer has sent a delete, or if the copy is dead-lettered at the end. */
         bool is_finished;
-        bool is_deleted; /* True if a delete was confirmed. */
+        /* The time at which a consumer received the confirmation of a delete, or 0. */
+        uint64_t deleted_us;
+        uint32_t deleted_lease; /* The lease number in the handle of that delete. */
     } seen[BOUND_COPIES];
 };
 
@@ -113,10 +115,12 @@ void bound_sending(struct sim *s, uint32_t number, enum bound_queue queue);
 /* Records that the publisher has received a confirmation with this message id. */
 void bound_confirmed(struct sim *s, uint32_t number, const struct uuid *id);
 
-/* Checks a message that a consumer has received. Returns the record of that copy, or NULL if the
- * copy is not tracked. */
-struct bound_copy *
-bound_seen(struct sim *s, enum bound_queue queue, const struct api_message *m);
+/* Checks a message that a consumer has received for a request that it sent at asked_us. Returns the
+ * record of that copy, or NULL if the copy is not tracked. */
+struct bound_copy *bound_seen(struct sim *s,
+                              enum bound_queue queue,
+                              const struct api_message *m,
+                              uint64_t asked_us);
 
 /* Stops requiring or forbidding copies, through this subscription, of its topic's messages from
  * the given sequence number on. */

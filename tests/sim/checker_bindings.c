@@ -185,8 +185,25 @@ check_order(struct sim *s, const struct bound_publish *p)
     }
 }
 
+/* Returns true if m shows that a deleted copy is in its queue again.
+ *
+ * A partition can delay the reply to a receive request until its lease has expired and another consumer
+ * has deleted the message. That reply is correct if the request was sent before the delete was confirmed,
+ * and if its lease is older than the lease of the delete. */
+static bool
+has_returned(const struct bound_copy *copy,
+             const struct api_message *m,
+             uint64_t asked_us)
+{
+    return copy->deleted_us != 0 &&
+           (asked_us >= copy->deleted_us || m->handle.lease >= copy->deleted_lease);
+}
+
 struct bound_copy *
-bound_seen(struct sim *s, enum bound_queue queue, const struct api_message *m)
+bound_seen(struct sim *s,
+           enum bound_queue queue,
+           const struct api_message *m,
+           uint64_t asked_us)
 {
     struct bound_publish *p =
         find_publish(s, bound_number(blob_slice(m->body)), &m->handle.id);
@@ -210,7 +227,7 @@ bound_seen(struct sim *s, enum bound_queue queue, const struct api_message *m)
     while (copy < copies->seen + copies->count &&
            uuid_compare(&copy->id, original_id(p, queue, m)) != 0)
         copy++;
-    if (copy == copies->seen + copies->owed || copy->is_deleted)
+    if (copy == copies->seen + copies->owed || has_returned(copy, m, asked_us))
         sim_violation(s, "binding-once: %s gets n%u too often", bound_name(queue),
                       p->number);
     if (copy == copies->seen + copies->count)
@@ -235,7 +252,8 @@ finish_dead_letters(struct sim *s, const struct state *state, const struct queue
                           bound_number(blob_slice(m->body)));
         const struct queue *source =
             is_shared ? state_queue(state, m->delivery.source_queue) : q;
-        struct bound_copy *copy = bound_seen(s, bound_queue_named(source->name), &seen);
+        struct bound_copy *copy =
+            bound_seen(s, bound_queue_named(source->name), &seen, s->now_us);
         if (copy != NULL)
             copy->is_finished = true;
     }

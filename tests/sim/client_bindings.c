@@ -381,13 +381,15 @@ bound_got(struct sim *s, struct sim_client *c, const struct api_request *reply)
             bound_confirmed(s, get_u32((const uint8_t *)reply->send[i].dedup),
                             &reply->results[i].id);
         if (reply->operation == API_DELETE && reply->results[i].code == 0 &&
-            k->held[i] != NULL)
-            k->held[i]->is_deleted = true;
+            k->held[i] != NULL) {
+            k->held[i]->deleted_us = s->now_us;
+            k->held[i]->deleted_lease = k->handles[i].lease;
+        }
     }
     k->handle_count = (uint8_t)reply->message_count;
     for (uint32_t i = 0; i < reply->message_count; i++) {
         k->handles[i] = reply->messages[i].handle;
-        k->held[i] = bound_seen(s, k->queue, &reply->messages[i]);
+        k->held[i] = bound_seen(s, k->queue, &reply->messages[i], k->asked_us);
     }
     if (!k->is_publisher && (reply->operation != API_RECEIVE || k->handle_count > 0))
         client_wake_in(s, c, sim_range(s, 100, 20000));
