@@ -228,7 +228,7 @@ test("renew --no-install does not mark a member that was added later as joining"
     return [added, invited].map((host) => JSON.parse(read(bundle(host))).joining);
   };
   assert.deepEqual(await renew(), [false, true]);
-  await once(server.close(), "close");
+  await new Promise((resolve) => server.close(resolve));
   assert.deepEqual(await renew(), [false, true]);
 });
 
