@@ -257,12 +257,12 @@ groups:
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#blocked-messages-hold-back-a-queue
 
       - alert: HoldfastMemoryNearlyFull
-        expr: holdfast_memory_messages_bytes / holdfast_memory_messages_limit_bytes > 0.8 or holdfast_memory_pressure == 1
+        expr: holdfast_memory_messages_bytes / holdfast_memory_messages_limit_bytes > 0.75 or holdfast_memory_pressure == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Resident messages use more than 80% of their memory limit on {{ $labels.instance }}
-          description: At the limit, publishes fail with code 501. Acknowledge or purge messages, or raise the memory limit of the nodes.
+          summary: Resident messages use more than 75% of their memory limit on {{ $labels.instance }}
+          description: The publishes of the largest tenants fail first, with code 649 or 501. Acknowledge or purge messages, or raise the memory limit of the nodes.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#the-memory-is-nearly-full
 
       - alert: HoldfastAuthFailures

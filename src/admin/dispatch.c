@@ -262,7 +262,8 @@ command_has_scanned(struct command *command,
                     void (*retry_cb)(struct command *command))
 {
     struct node *n = command->node;
-    if (status != ST_AGAIN && status != ST_TIMEOUT && status != ST_IO)
+    if (status != ST_AGAIN && status != ST_TIMEOUT && status != ST_IO &&
+        status != ST_NOMEM)
         return true;
     if (status != ST_AGAIN || node_now_ms() + SCAN_MARGIN_MS >= command->deadline_ms) {
         unsigned code = scan_failure(status);

@@ -38,20 +38,12 @@ admin_find_message(struct broker *b,
         return FAILURE_NO_MESSAGE;
     if (command == ADMIN_HISTORY)
         flags |= FIND_DEAD;
-    /* Paging a message in to delete it uses no memory for long, but a message that is
-     * dead-lettered stays resident. Dead-lettering therefore must not use the last
-     * eighth of the memory, which is reserved for paging in messages for consumers. */
-    bool lacks_memory = command == ADMIN_MOVETODLQ && pager_is_short_of_memory(b);
-    if (command == ADMIN_DELMSG || command == ADMIN_DELDLQMSG ||
-        (command == ADMIN_MOVETODLQ && !lacks_memory))
+    if (command == ADMIN_DELMSG || command == ADMIN_DELDLQMSG)
+        flags |= FIND_PAGE_IN | FIND_TO_DELETE;
+    else if (command == ADMIN_MOVETODLQ)
         flags |= FIND_PAGE_IN;
-    enum status status = scan_find(b, lq->queue, &r->admin->id, flags, ret_message);
-    if (status == ST_OK && lacks_memory && !scan_is_resident(*ret_message)) {
-        scan_release(b, *ret_message);
-        *ret_message = NULL;
-        return FAILURE_NO_MEMORY;
-    }
-    return admin_code_of_scan(status);
+    return admin_code_of_scan(
+        scan_find(b, lq->queue, &r->admin->id, flags, ret_message));
 }
 
 static struct message_view

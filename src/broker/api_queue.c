@@ -30,6 +30,8 @@ api_code_of(enum status status)
         return FAILURE_NO_QUEUE;
     case ST_FULL:
         return FAILURE_NO_DISK_SPACE;
+    case ST_NOMEM:
+        return FAILURE_NO_MEMORY;
     case ST_CONFLICT:
         return FAILURE_IN_USE;
     case ST_RANGE:
@@ -38,7 +40,6 @@ api_code_of(enum status status)
         return FAILURE_SETTING;
     case ST_VERSION:
     case ST_AGAIN:
-    case ST_NOMEM:
     case ST_NOTLEADER:
     case ST_CLOSED:
     case ST_TIMEOUT:

@@ -538,6 +538,7 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
         request->has_wait ? request->wait_secs : q->settings[SETTING_WAIT_SECS];
     if (wait_secs > LIMIT_WAIT_SECS)
         wait_secs = LIMIT_WAIT_SECS;
+    lq->polled_ms = b->clock.time_ms;
     api_catch_up(b, lq);
     /* A repeated request (broker/attempts.h) leases no additional messages, so it is
      * served even while deliveries to the client's node are paused. */

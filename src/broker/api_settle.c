@@ -116,8 +116,9 @@ accepts_handle(const struct message *m,
         return false;
     if (m->state == MESSAGE_LEASED && m->until_ms > now_ms)
         return true;
+    /* The position of a paged-out message among those with its key is known only after a page-in. */
     if (request->operation == API_EXTEND && m->state == MESSAGE_WAITING &&
-        !waiting_may_be_unacked(m))
+        scan_is_resident(m) && !waiting_may_be_unacked(m))
         return false;
     return (request->flags & API_ACCEPTS_OVERDUE) != 0 &&
            m->queue->settings[SETTING_KEY_MODE] != KEY_MODE_ORDERED;
@@ -161,8 +162,9 @@ locate_cb(void *ctx, struct message *m)
             continue;
         if (m->queue != located->queue)
             located->is_on_disk[i] |= is_moved_message(m, located->queue, handle);
-        else if (m->state == MESSAGE_WAITING && handle->lease > 0 &&
-                 (handle->lease == m->delivery.lease || is_earlier_handle(m, handle)))
+        else if (m->state == MESSAGE_WAITING &&
+                 !counts_as_gone(located->b, m, request) &&
+                 accepts_handle(m, request, handle, located->b->clock.time_ms))
             action = SCAN_PAGE_IN;
         else
             located->is_on_disk[i] |= !counts_as_gone(located->b, m, request);
@@ -180,7 +182,12 @@ locate(struct broker *b, struct located *located)
     const struct queue *q = located->queue;
     if (b->state->backlog_segments == 0)
         return ST_OK;
-    struct scan_ids ids = {.class = SCAN_FOR_HANDLES, .queue = q, .requester = q};
+    struct scan_ids ids = {.class = SCAN_FOR_HANDLES,
+                           .queue = q,
+                           .requester = q,
+                           .need = located->request->operation == API_DELETE
+                                       ? MEMORY_DELETE
+                                       : MEMORY_STORE};
     for (unsigned i = 0; i < located->request->entries; i++) {
         const struct uuid *id = &located->request->handles[i].id;
         if (queue_message(q, id) != NULL)

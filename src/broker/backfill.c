@@ -14,11 +14,12 @@
 
 #include "base/mem.h"
 #include "broker/audit.h"
+#include "broker/dead_letters.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/filter_pace.h"
 #include "broker/internal.h"
-#include "broker/publish.h"
+#include "broker/storage_quota.h"
 #include "broker/subscription_budget.h"
 #include "broker/task.h"
 #include "queue/backlog.h"
@@ -36,7 +37,8 @@
  * be ahead. */
 #define CALLER_SKEW_MS 1000
 #define STALLED_MS     1000
-#define CROWDED_BYTES  (1u << 20)
+/* A subscription with more than this in memory has enough work for its consumers. */
+#define SHORT_BYTES    (1u << 20)
 
 /* The leader's state for a subscription that is catching up with its topic. */
 struct catch_up {
@@ -66,6 +68,12 @@ left_of(uint64_t max, uint64_t used)
     return max - min(max, used);
 }
 
+static bool
+lacks_disk_space(const struct broker *b, const struct queue *q)
+{
+    return q->counts.paged > 0 && !disk_space_allows(b, q, 0);
+}
+
 /* Returns true if q is a dedicated queue whose dead-letter queue has reached one of its limits or
  * its share of the disk (broker/disk_space.h). A full dead-letter queue still accepts
  * dead letters, so the dedicated queue must stop accepting messages to bound its
@@ -81,42 +89,25 @@ has_full_dlq(const struct broker *b, const struct queue *q)
         lq->dlq_version = b->state->queue_cache_version;
         lq->dlq = queue_dead_target(b->state, q);
     }
-    return lq->dlq != NULL &&
-           (queue_is_full_for(lq->dlq, MESSAGE_COST_BYTES) ||
-            (lq->dlq->counts.paged > 0 && !disk_space_allows(b, lq->dlq, 0)));
+    return lq->dlq != NULL && (queue_is_full_for(lq->dlq, MESSAGE_COST_BYTES) ||
+                               lacks_disk_space(b, lq->dlq));
 }
 
 /* Returns how many more bytes of messages the subscription's queue may keep in memory,
  * before it reaches `quarters` quarters of its memory limit. A dedicated queue is
  * limited by its share of the memory budget (broker/subscription_budget.h). Any other
  * queue can page its messages out to disk, and has the same limit as when a client
- * publishes to it directly.
- *
- * If more than half of the node's message memory is in use, the limit drops to CROWDED_BYTES,
- * because the backlog can wait in the archive instead. */
+ * publishes to it directly. */
 static uint64_t
 resident_bytes_left(const struct broker *b,
                     const struct subscription *sub,
                     unsigned quarters)
 {
     const struct queue *q = sub->queue;
-    uint64_t stored_bytes = broker_stored_bytes(b);
-    uint64_t max_bytes = q->is_dedicated ? UINT64_MAX : publish_resident_max(b, q);
-    if (stored_bytes > b->messages_max / 2) {
-        /* A dedicated queue accepts no messages while its dead-letter queue keeps more
-         * than CROWDED_BYTES in memory. The dead-letter queue may have no limits, so a
-         * broken consumer could otherwise fill the node's memory with dead letters. */
-        const struct queue *dlq =
-            q->is_dedicated ? queue_dead_target(b->state, q) : NULL;
-        bool has_large_dlq = dlq != NULL && queue_resident_bytes(dlq) > CROWDED_BYTES;
-        max_bytes = has_large_dlq ? 0 : min(max_bytes, CROWDED_BYTES);
-    }
-    uint64_t left =
-        min(left_of(max_bytes / 4 * quarters,
-                    queue_resident_bytes(q) + leader_queue_of(q)->presettled_bytes),
-            left_of(b->messages_max, stored_bytes));
-    return q->is_dedicated ? min(left, subscription_budget_left(b, sub, quarters))
-                           : left;
+    if (q->is_dedicated)
+        return subscription_budget_left(b, sub, quarters);
+    return left_of(memory_queue_max_bytes(b, q) / 4 * quarters,
+                   memory_queue_used_bytes(q) + leader_queue_of(q)->presettled_bytes);
 }
 
 /* Returns how many more messages and bytes the subscription's queue can accept
@@ -126,7 +117,7 @@ static struct capacity
 capacity_of(const struct broker *b, const struct subscription *sub, unsigned quarters)
 {
     const struct queue *q = sub->queue;
-    if (has_full_dlq(b, q) || (q->counts.paged > 0 && !disk_space_allows(b, q, 0)))
+    if (has_full_dlq(b, q) || lacks_disk_space(b, q))
         return (struct capacity){0, 0};
     return (struct capacity){
         left_of((q->settings[SETTING_MAX_MESSAGES] * quarters + 3) / 4,
@@ -150,6 +141,45 @@ subscription_has_capacity(const struct broker *b, const struct subscription *sub
     struct capacity capacity = capacity_of(b, sub, 4);
     return capacity.messages > admitted->messages &&
            capacity.bytes > admitted->memory_bytes;
+}
+
+unsigned
+subscription_full_code(const struct broker *b, const struct subscription *sub)
+{
+    const struct queue *q = sub->queue;
+    if (lacks_disk_space(b, q))
+        return FAILURE_NO_DISK_SPACE;
+    return capacity_of(b, sub, 4).messages > leader_queue_of(q)->admitted.messages
+               ? FAILURE_QUEUE_MEMORY
+               : FAILURE_QUEUE_FULL;
+}
+
+/* The dead letters of a dedicated queue count too. A consumer that rejects every message would
+ * otherwise move the whole archive into memory. */
+bool
+subscription_is_short(const struct broker *b, const struct subscription *sub)
+{
+    const struct queue *q = sub->queue;
+    const struct queue *dlq = dead_letters_queue(b->state, q);
+    return q->counts.paged == q->counts.paged_dead &&
+           queue_resident_bytes(q) + (dlq == NULL ? 0 : queue_resident_bytes(dlq)) <=
+               SHORT_BYTES;
+}
+
+/* Returns how much memory the messages that a backfill copies now may use. */
+static uint64_t
+admitted_bytes(const struct broker *b, const struct subscription *sub)
+{
+    const struct queue *q = sub->queue;
+    const struct tenant *t = q->tenant;
+    uint64_t bytes =
+        min(memory_available(b, MEMORY_SPARE, t->account, q), storage_quota_left(b, t));
+    if (!subscription_has_consumers(b, sub) || !subscription_is_short(b, sub))
+        return bytes;
+    enum memory_need need =
+        q->counts.in_flight + q->waiting.count == 0 ? MEMORY_PROGRESS : MEMORY_DELIVER;
+    return max_u64(bytes, min(memory_available(b, need, t->account, q),
+                              storage_quota_left_to_deliver(b, t)));
 }
 
 void
@@ -292,6 +322,7 @@ struct step {
     uint64_t from_ms;
     uint64_t mono_ms; /* The monotonic time of the step. */
     struct capacity capacity;
+    uint64_t admitted_bytes; /* The memory that remains for the step's messages. */
     struct cursor cursor;
     struct bytes messages;
     uint32_t count;
@@ -393,6 +424,13 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
          * greater than the previous id. */
         if (step->count > 0 && uuid_compare(&publish->id, &step->last_id) <= 0)
             return false;
+        uint64_t max_bytes =
+            message_max_cost_bytes(message_fields_blob_bytes(&publish->fields), true) +
+            ENVELOPE_ORIGIN_BYTES + STORED_NAME_BYTES;
+        f->refused_bytes = max_bytes > step->admitted_bytes ? max_bytes : 0;
+        if (f->refused_bytes > 0)
+            return false;
+        step->admitted_bytes -= max_bytes;
         step->last_id = publish->id;
         struct uuid id = subscription_copy_id(step->sub, &publish->id);
         if (must_wait_for(f, &id)) {
@@ -513,12 +551,16 @@ advance(struct broker *b, struct backfill *f, struct step *step)
     uint64_t pause_ms = min((now_ms - f->progress_ms) / 2, AGAIN_MAX_MS);
     step->mono_ms = b->clock.mono_ms;
     f->is_full = !step->may_read;
-    if (f->is_full || waits_for_disk(b, f) || b->has_memory_pressure)
+    step->admitted_bytes = step->is_dry ? UINT64_MAX : admitted_bytes(b, step->sub);
+    f->lacks_memory = step->admitted_bytes < max_u64(f->refused_bytes, 1);
+    if (f->is_full || waits_for_disk(b, f) || f->lacks_memory)
         f->failing_ms = 0; /* The archive is not the cause of this stall. */
     if (f->batch >= b->batches.first || b->is_quiet)
         return 0;
-    if (waits_for_disk(b, f) || b->has_memory_pressure)
+    if (waits_for_disk(b, f) || f->lacks_memory) {
+        backfill_fini(b, f); /* Other backfills need the read slot. */
         return AGAIN_MAX_MS;
+    }
     if (f->read.state == READ_IDLE && filter_wait_ms(f, step) > 0)
         return filter_wait_ms(f, step);
     if (f->read.state == READ_IDLE && step->may_read &&
@@ -547,12 +589,17 @@ backfill_waits_for(const struct broker *b, const struct backfill *f)
 {
     if (b->clock.time_ms < f->progress_ms + STALLED_MS)
         return NULL;
-    if (waits_for_disk(b, f) || b->has_memory_pressure)
-        return waits_for_disk(b, f) ? "disk space" : "memory";
+    if (waits_for_disk(b, f))
+        return "disk space";
     if (has_full_dlq(b, f->lq->queue))
         return "a redrive or purge: the dead-letter queue is full";
     if (f->is_full)
         return "a consumer: the subscription is full";
+    if (f->lacks_memory)
+        return storage_quota_left(b, f->lq->queue->tenant) <
+                       max_u64(f->refused_bytes, 1)
+                   ? "a consumer: the queue's owner has reached max-stored-bytes"
+                   : "memory";
     if (must_wait_for(f, &f->awaited))
         return "a consumer: the next message is still in the subscription";
     return f->failing_ms != 0 ? "an unreadable archive file: see 'archive status'"

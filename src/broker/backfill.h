@@ -39,6 +39,9 @@ struct backfill {
     /* If the last read ended inside a message, the full size of that message. Otherwise
      * 0. */
     uint32_t need_bytes;
+    /* The memory that the next message needs, if it was not admitted. Otherwise 0. */
+    uint64_t refused_bytes;
+    bool lacks_memory; /* True if the last step was not admitted. */
     bool is_suspect;
     bool is_full; /* True if the subscription was full at the last step. */
     /* The id of the next message to copy if the subscription still contains a message
@@ -89,6 +92,11 @@ topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t f
 /* Returns true if the subscription's queue, which must exist, can accept one more message of any
  * size. */
 bool subscription_has_capacity(const struct broker *b, const struct subscription *sub);
+/* Returns the error code that names the limit for which subscription_has_capacity() is false. */
+unsigned subscription_full_code(const struct broker *b, const struct subscription *sub);
+/* Returns true if the subscription's queue, which must exist, holds so few messages that its
+ * consumers would soon have to wait. */
+bool subscription_is_short(const struct broker *b, const struct subscription *sub);
 /* Applies a SUBSCRIPTION_SEEK record, adds it to the open batch and calls catch_up_update(). */
 void subscription_move(struct broker *b,
                        const struct subscription *sub,

@@ -204,7 +204,7 @@ read_segment(struct broker *b, struct leader_queue *lq, struct backlog_segment *
     struct backlog_expiry *pass = lq->backlog_expiry;
     struct page_in_builder builder;
     struct bytes ids = {0};
-    page_in_begin(&builder, g);
+    page_in_begin(&builder, g, pager_available(b, g, MEMORY_DELETE));
     enum reader_result result = find_expired(b, lq, g, &builder, &ids);
     if (result == READER_END) {
         g->leader.checked_bytes = g->size_bytes;

@@ -54,10 +54,9 @@ broker_new(struct state *state, const struct broker_options *options)
     struct broker *b = mem_calloc(1, sizeof *b);
     b->state = state;
     b->has_ipv4 = options->has_ipv4;
-    b->messages_max =
-        options->messages_bytes == 0 ? UINT64_MAX : options->messages_bytes;
+    memory_init(&b->memory, options->messages_bytes);
     b->subscription_budget_bytes =
-        subscription_budget_total(options->resident_bytes, b->messages_max);
+        subscription_budget_total(options->resident_bytes, b->memory.budget_bytes);
     clock_init(&b->clock, options->seed, options->random_cb, options->random_ctx);
     settings_defaults(TIER_STANDARD, 0, b->queue_settings);
     batches_init(&b->batches);
@@ -362,7 +361,7 @@ broker_set_quiet(struct broker *b, bool is_quiet)
 void
 broker_set_memory(struct broker *b, bool has_capacity)
 {
-    b->has_memory_pressure = !has_capacity;
+    b->memory.has_pressure = !has_capacity;
 }
 
 uint64_t

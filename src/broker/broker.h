@@ -27,7 +27,7 @@ struct broker;
 
 struct broker_options {
     uint64_t seed;           /* Seeds the random bits of ids if random_cb is NULL. */
-    uint64_t messages_bytes; /* The memory limit for all queues, or 0 for none. */
+    uint64_t messages_bytes; /* The memory budget (broker/memory.h), or 0 for none. */
     /* The memory that messages may use before the leader pages some of them out to
      * disk, for all queues together. 0 turns page-out off. */
     uint64_t resident_bytes;
@@ -95,9 +95,9 @@ void broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms);
  * cluster time, so that it ends before the client's timeout. */
 void broker_set_slowed(struct broker *b, bool is_slowed);
 /* Sets whether the disks have space for the log to grow. Without space, the broker
- * rejects new queues, redrives and messages of durability 1 or 2
- * (FAILURE_NO_DISK_SPACE). It still accepts durability-0 messages and operations that
- * free space. */
+ * rejects new queues, replays and messages of durability 1 or 2
+ * (FAILURE_NO_DISK_SPACE). It still accepts durability-0 messages, and operations that
+ * free space or only move stored messages. */
 void broker_set_disk_space(struct broker *b, bool has_capacity);
 /* Sets whether the node has free memory. Without it, the broker rejects all messages,
  * including copy-mode messages, with FAILURE_NO_MEMORY. Messages that would exceed
@@ -134,7 +134,7 @@ struct queue_spec {
  *
  * Returns ST_NOTLEADER, ST_EXISTS, ST_RANGE if there are too many queues, or ST_FULL if
  * the disks are full. Returns ST_DENIED if the current actor (broker/audit.h), which becomes
- * the owner, has reached its max-queues. Returns ST_INVALID unless the name has 1 to 120 characters from
+ * the owner, has reached its max-queues, and ST_NOMEM if it has no memory for a queue. Returns ST_INVALID unless the name has 1 to 120 characters from
  * A-Z, a-z, 0-9, '-', '_' and '.'. */
 enum status broker_create_queue(struct broker *b,
                                 const struct queue_spec *spec,

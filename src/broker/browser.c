@@ -25,9 +25,6 @@
 #define COPY_BYTES     16
 /* The interval at which a browser looks for new messages, or for memory. */
 #define POLL_MS        100
-/* The limit on the unsent deliveries of all browsers. It is also at most an eighth of the node's
- * memory for messages. One tenant may use a quarter of it. */
-#define UNSENT_BYTES   (64u << 20)
 
 struct browser {
     struct timer timer;
@@ -45,7 +42,7 @@ struct browser {
     uint64_t round_ms; /* The cluster time at which the current round began. */
     /* True if a drain was requested after the current round began. */
     bool needs_round;
-    uint64_t unsent_bytes; /* This browser's part of broker.browsed_bytes. */
+    uint64_t unsent_bytes; /* This browser's part of ACCOUNT_BROWSED. */
 };
 
 /* The state of one call of browser_step(). */
@@ -58,8 +55,8 @@ struct call {
 static void
 set_unsent_bytes(struct broker *b, struct client *c, uint64_t bytes)
 {
-    b->browsed_bytes += bytes - c->browser->unsent_bytes;
-    c->tenant->browsed_bytes += bytes - c->browser->unsent_bytes;
+    account_add(&b->state->accounts, c->tenant->account, ACCOUNT_BROWSED,
+                bytes - c->browser->unsent_bytes);
     c->browser->unsent_bytes = bytes;
 }
 
@@ -70,14 +67,15 @@ has_credit(const struct client *c)
 }
 
 /* A delivery can contain a copy of a paged-out message, or keep a consumed message in memory. No
- * queue accounts for that memory, so browsers have a limit of their own. */
+ * queue accounts for that memory, so browsers have a pool of their own. The size of the next
+ * message is unknown, so the pool must have space for a large one. */
 static bool
 may_deliver(const struct broker *b, const struct client *c)
 {
-    uint64_t max_bytes = min_u64(UNSENT_BYTES, b->messages_max / 8);
-    return has_credit(c) && !c->is_paused && !b->has_memory_pressure &&
+    return has_credit(c) && !c->is_paused && !b->memory.has_pressure &&
            c->browser->unsent_bytes < LIMIT_LINK_UNSENT_BYTES &&
-           c->tenant->browsed_bytes < max_bytes / 4 && b->browsed_bytes < max_bytes;
+           memory_pool_allows(b, ACCOUNT_BROWSED, c->tenant->account,
+                              LIMIT_LINK_UNSENT_BYTES);
 }
 
 /* A message whose evaluation reaches the work limit does not match, as for a consumer. */
@@ -253,7 +251,9 @@ browser_begin(struct broker *b,
     *c->browser = (struct browser){
         .timer = {.kind = TIMER_BROWSER, .owner = c},
         .has_selector = selector != NULL,
-        .selector = selector == NULL ? NULL : selective_compile(b, selector),
+        .selector = selector == NULL
+                        ? NULL
+                        : selective_compile(b, c->tenant->account, selector),
         .position = *position,
         .is_by_id = keys_keep_order(c->lq->queue),
     };
@@ -266,7 +266,7 @@ browser_end(struct broker *b, struct client *c)
         return;
     set_unsent_bytes(b, c, 0);
     timer_cancel(b, &c->browser->timer);
-    selective_release(b, c->browser->selector);
+    selective_release(b, c->tenant->account, c->browser->selector);
     mem_free(c->browser);
     c->browser = NULL;
 }

@@ -99,6 +99,8 @@ find_matches(struct broker *b,
         .is_resident_only = bulk->is_expiry || bulk->only != NULL,
         .after = has_after ? &after : NULL,
         .last = &result->last,
+        .may_page_in = !is_dry,
+        .need = bulk->is_redrive ? MEMORY_STORE : MEMORY_DELETE,
     };
     struct scan_progress progress;
     uint64_t paged = q->counts.paged;
@@ -358,11 +360,6 @@ bulk_execute(struct broker *b,
     assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
     if (queue_is_fenced(lq->queue) && !is_dry)
         return ST_CLOSED;
-    if (bulk->is_redrive && b->is_full && !is_dry)
-        return ST_FULL;
-    if (bulk->is_redrive && !is_dry && bulk->only == NULL &&
-        lq->queue->counts.paged_dead > 0 && pager_is_short_of_memory(b))
-        return ST_NOMEM;
     /* A subscription's dead letters are in NAME.dlq, so operate on that queue.
      * Automatic expiry is the exception, because NAME.dlq has its own retention. */
     const struct queue *dlq = dead_letters_queue(b->state, lq->queue);

@@ -76,10 +76,10 @@ end(struct broker *b, struct leader_queue *lq)
 /* Returns true if the node has enough memory to page a segment in, and is able to page
  * those messages out again. */
 static bool
-may_compact(const struct broker *b)
+may_compact(const struct broker *b, const struct backlog_segment *g)
 {
-    return b->pager.limits.budget_bytes > 0 && !b->is_full && !b->has_memory_pressure &&
-           broker_stored_bytes(b) < b->messages_max / 8 * 5;
+    return b->pager.limits.budget_bytes > 0 && !b->is_full && !memory_is_short(b) &&
+           pager_available(b, g, MEMORY_SPARE) > 0;
 }
 
 static bool
@@ -112,7 +112,7 @@ search(struct broker *b, struct leader_queue *lq)
         c->examined = g == NULL ? 0 : g->id;
         if (g == NULL)
             return;
-        if (!is_unused(b, g) || !may_compact(b))
+        if (!is_unused(b, g) || !may_compact(b, g))
             continue;
         if (has_many && is_small(b, g) && is_small(b, backlog_previous_in_stream(g)))
             c->neighbour = backlog_previous_in_stream(g)->id;
@@ -126,7 +126,8 @@ search(struct broker *b, struct leader_queue *lq)
 
 /* --- Emptying a segment --- */
 
-/* Pages in the messages of the reader's chunk. Returns the reader's last result. */
+/* Pages in the messages of the reader's chunk. Returns the reader's last result, which
+ * is a message if the memory has run out. */
 static enum reader_result
 page_in_chunk(struct broker *b, struct leader_queue *lq, struct backlog_segment *g)
 {
@@ -136,11 +137,11 @@ page_in_chunk(struct broker *b, struct leader_queue *lq, struct backlog_segment 
     enum reader_result result;
     if (c->reader.offset < g->front.offset)
         backlog_reader_seek(b, &c->reader, g, g->front.offset, CHUNK_BYTES);
-    page_in_begin(&builder, g);
+    page_in_begin(&builder, g, pager_available(b, g, MEMORY_SPARE));
     while ((result = backlog_reader_next(b, &c->reader, g, &stored)) <=
            READER_CORRUPT_BODY)
-        /* A chunk always fits into one record. */
-        (void)page_in_add(&builder, g, &stored, true);
+        if (!page_in_add(&builder, g, &stored, true))
+            break;
     if (builder.count > 0)
         g->leader.is_unreadable = false;
     pager_page_in(b, lq, &builder);
@@ -152,7 +153,7 @@ continue_segment(struct broker *b, struct leader_queue *lq)
 {
     struct compaction *c = lq->pager.compaction;
     struct backlog_segment *g = backlog_find(lq->queue, c->reader.segment);
-    if (g == NULL || !may_compact(b)) {
+    if (g == NULL || !may_compact(b, g)) {
         end(b, lq);
         return;
     }

@@ -15,10 +15,12 @@
 /* A queue or topic may use this multiple of the free space, not counting the margin
  * that is reserved for the Raft log. A single queue can therefore fill 16/17 of the
  * usable space, and a single archive is trimmed to 8/9 of that space. */
-#define SHARE_MULTIPLE 16
+#define SHARE_MULTIPLE   16
 /* A queue or topic counts as small (see disk_space_small_bytes()) up to a size of (free
  * space - margin / 4) / SMALL_DIVISOR. */
-#define SMALL_DIVISOR  64
+#define SMALL_DIVISOR    64
+/* Page-out leaves 1/PAGE_OUT_DIVISOR of the margin free. */
+#define PAGE_OUT_DIVISOR 16
 
 static int64_t
 used_bytes(const struct broker *b)
@@ -55,13 +57,12 @@ margin_of(const struct broker *b, const struct queue *q)
     return b->disk.space[store_of(q)].margin_bytes;
 }
 
-/* Returns the current free space on the disks that store q's messages, minus
+/* Returns the current free space on the disks of a store, minus
  * reserved_bytes. Archives and backlogs are normally on the same file system, so the
  * growth of both since the last report is subtracted. */
 static uint64_t
-free_above(const struct broker *b, const struct queue *q, uint64_t reserved_bytes)
+free_above(const struct broker *b, enum store_kind kind, uint64_t reserved_bytes)
 {
-    enum store_kind kind = store_of(q);
     int64_t growth = used_bytes(b) - b->disk.baseline_bytes[kind];
     int64_t left = b->disk.space[kind].free_bytes - growth - (int64_t)reserved_bytes;
     return left > 0 ? (uint64_t)left : 0;
@@ -71,21 +72,31 @@ uint64_t
 disk_space_free_bytes(const struct broker *b, const struct queue *q)
 {
     uint64_t margin = margin_of(b, q);
-    return margin == 0 ? UINT64_MAX
-                       : free_above(b, q, margin + state_stored_bytes(b->state));
+    return margin == 0
+               ? UINT64_MAX
+               : free_above(b, store_of(q), margin + state_stored_bytes(b->state));
 }
 
 uint64_t
 disk_space_small_bytes(const struct broker *b, const struct queue *q)
 {
     uint64_t margin = margin_of(b, q);
-    return margin == 0 ? UINT64_MAX : free_above(b, q, margin / 4) / SMALL_DIVISOR;
+    return margin == 0 ? UINT64_MAX
+                       : free_above(b, store_of(q), margin / 4) / SMALL_DIVISOR;
 }
 
 bool
 disk_space_has_shares(const struct broker *b, const struct queue *q)
 {
     return margin_of(b, q) != 0;
+}
+
+bool
+disk_space_allows_page_out(const struct broker *b)
+{
+    uint64_t margin = b->disk.space[STORE_BACKLOG].margin_bytes;
+    return !b->is_full ||
+           (margin != 0 && free_above(b, STORE_BACKLOG, margin / PAGE_OUT_DIVISOR) > 0);
 }
 
 /* Returns true if size_bytes exceed the share of q. */

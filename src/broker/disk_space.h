@@ -78,6 +78,10 @@ bool disk_space_has_shares(const struct broker *b, const struct queue *q);
 bool
 disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_bytes);
 
+/* Returns true if the disks have space for another PAGE_OUT record. Page-out continues on disks
+ * that count as full, because the next snapshot shrinks by as much as the segments grow. */
+bool disk_space_allows_page_out(const struct broker *b);
+
 /* Returns true if a tenant stays within its share of the disk space after it has
  * published size_bytes more to q. `a` holds the counts of the bytes that the tenant has
  * stored. */

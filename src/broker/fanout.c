@@ -170,33 +170,55 @@ check_filters(const struct broker *b,
     return is_exhausted ? FAILURE_FILTER_WORK : 0;
 }
 
-/* Checks that the tenant has disk space for the copies of a message in the subscribed
- * queues. The copies share their memory, but each needs its full size on disk if its
- * queue pages it out. Dedicated queues never page out, and do not count. The caller has
- * already checked one copy, and must have set lq->matches. Returns 0 or an error
- * code. */
-static unsigned
-check_copies(const struct broker *b,
-             const struct leader_queue *lq,
-             struct tenant *tenant,
-             uint64_t cost_bytes)
+/* The copies share their memory, but each needs its full size on disk if its queue pages it out.
+ * Dedicated queues never page out. A topic with subscriptions in the SNS form adds its name to the
+ * envelope. */
+struct memory_charge
+fanout_charge(const struct broker *b,
+              const struct leader_queue *lq,
+              const struct publish_fields *publish,
+              struct memory_charge charge)
 {
     const struct topic *t = lq->queue->topic;
-    const struct queue *receiver = NULL;
     uint64_t copies = 0;
+    uint64_t pageable = 0;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         if (!subscription_is_selected(t, i, lq->matches))
             continue;
         const struct queue *q = subscription_destination(b->state, t->subscriptions[i]);
-        if (q != NULL && !q->is_dedicated) {
-            receiver = q;
-            copies++;
-        }
+        copies += q != NULL;
+        pageable += q != NULL && !q->is_dedicated;
     }
-    return copies > 1
-               ? storage_quota_check_copies(b, tenant, receiver,
-                                            b->admitted_bytes + copies * cost_bytes)
-               : 0;
+    charge.resident_bytes += copies * message_max_cost_bytes(0, true) + ENVELOPE_BYTES +
+                             ENVELOPE_ORIGIN_BYTES + STORED_NAME_BYTES;
+    charge.stored_bytes += excess_u64(copies, 1) * MESSAGE_COST_BYTES +
+                           excess_u64(pageable, 1) * publish->body->size;
+    return charge;
+}
+
+/* Checks that the tenant has memory and disk space for all copies of a message. `one` is the
+ * charge for a single copy. The caller must have set lq->matches. Returns 0 or an error code. */
+static unsigned
+check_copies(const struct broker *b,
+             const struct leader_queue *lq,
+             struct tenant *tenant,
+             const struct publish_fields *publish,
+             struct memory_charge one)
+{
+    const struct topic *t = lq->queue->topic;
+    struct memory_charge all = fanout_charge(b, lq, publish, one);
+    unsigned code = memory_admit(b, tenant, all);
+    if (code != 0 || all.stored_bytes == one.stored_bytes)
+        return code;
+    /* All backlogs are on the same disk, so any queue that can page out stands for them. */
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct queue *q = subscription_destination(b->state, t->subscriptions[i]);
+        if (q != NULL && !q->is_dedicated &&
+            subscription_is_selected(t, i, lq->matches))
+            return storage_quota_check_disk(
+                b, tenant, q, b->memory.pending.stored_bytes + all.stored_bytes);
+    }
+    return 0;
 }
 
 /* If the topic has an archive, a subscription with a full queue catches up later. Without an
@@ -207,24 +229,20 @@ unsigned
 fanout_check(const struct broker *b,
              const struct leader_queue *lq,
              struct tenant *tenant,
-             const struct publish_fields *publish)
+             const struct publish_fields *publish,
+             struct memory_charge charge)
 {
     const struct topic *t = lq->queue->topic;
-    if (publish->has_bad_labels)
-        return FAILURE_LABELS;
-    if (b->is_full)
-        return FAILURE_NO_DISK_SPACE;
     unsigned code = check_filters(b, lq, tenant, publish);
     if (code == 0)
-        code = check_copies(b, lq, tenant,
-                            (uint64_t)publish->body->size + MESSAGE_COST_BYTES);
+        code = check_copies(b, lq, tenant, publish, charge);
     if (code != 0 || lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
         return code;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
         if (subscription_is_selected(t, i, lq->matches) && sub->queue != NULL &&
             !subscription_has_capacity(b, sub))
-            return FAILURE_QUEUE_FULL;
+            return subscription_full_code(b, sub);
     }
     return 0;
 }
@@ -246,19 +264,25 @@ fanout_max_bytes(const struct queue *topic, unsigned count)
  * the delivery order, which is after all earlier messages of the queues that receive
  * it now. */
 static uint64_t
-leave_full_ones_behind(struct broker *b, const struct leader_queue *lq)
+leave_full_ones_behind(struct broker *b,
+                       const struct leader_queue *lq,
+                       const struct message_fields *fields)
 {
     const struct topic *t = lq->queue->topic;
     /* If the topic has no archive, no subscription can fall behind. fanout_check() has
      * then verified that every matching subscription can accept the message. */
     bool has_archive = lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;
+    /* Copies that nobody needs yet must not use up the publisher's memory. */
+    bool has_spare =
+        memory_available(b, MEMORY_SPARE, fields->account, NULL) > fields->body_size;
     uint64_t order = 1;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
         if (!subscription_is_selected(t, i, lq->matches))
             continue;
         if (sub->queue == NULL || !has_archive ||
-            (subscription_has_capacity(b, sub) && !is_out_of_pace(b, sub))) {
+            (subscription_has_capacity(b, sub) && !is_out_of_pace(b, sub) &&
+             (has_spare || subscription_is_short(b, sub)))) {
             const struct queue *q = subscription_destination(b->state, sub);
             order = q != NULL && q->next_order > order ? q->next_order : order;
             continue;
@@ -328,7 +352,7 @@ fanout_publish(struct broker *b,
     if (lq->matched_body != body)
         (void)match_filters(b, lq, body, &p->fields, labels);
     lq->matched_body = NULL;
-    p->order = leave_full_ones_behind(b, lq);
+    p->order = leave_full_ones_behind(b, lq, &p->fields);
     p->envelope = write_envelope(envelope, t->end.sequence, labels);
     p->fields.envelope_size = (uint16_t)p->envelope.size;
     p->location = topic_next_location(q, p->fields.received_ms);

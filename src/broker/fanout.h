@@ -2,6 +2,7 @@
 #ifndef HF_BROKER_FANOUT_H
 #define HF_BROKER_FANOUT_H
 
+#include "broker/memory.h"
 #include "rpc/rpc.h"
 
 struct broker;
@@ -14,13 +15,21 @@ struct tenant;
  * and list the filters that match. */
 uint64_t fanout_max_bytes(const struct queue *topic, unsigned count);
 /* Performs the topic-specific checks of publish_check(), and charges the work of the topic's
- * filters to the publishing tenant. Returns 0, FAILURE_LABELS, FAILURE_NO_DISK_SPACE,
- * FAILURE_FILTER_WORK, FAILURE_FILTER_RATE, or FAILURE_QUEUE_FULL if the topic has no archive and
- * the queue of a matching subscription is full. */
+ * filters to the publishing tenant. `charge` is the result of publish_charge(). Returns 0,
+ * FAILURE_FILTER_WORK, FAILURE_FILTER_RATE, or an error of memory_admit() or
+ * storage_quota_check_disk() for all copies together. If the topic has no archive and the queue of a
+ * matching subscription is full, returns the result of subscription_full_code(). */
 unsigned fanout_check(const struct broker *b,
                       const struct leader_queue *lq,
                       struct tenant *tenant,
-                      const struct publish_fields *publish);
+                      const struct publish_fields *publish,
+                      struct memory_charge charge);
+/* Returns what all copies of a topic message add to the publisher's usage. `charge` is the result of
+ * publish_charge(). fanout_check() must just have evaluated the filters for the message. */
+struct memory_charge fanout_charge(const struct broker *b,
+                                   const struct leader_queue *lq,
+                                   const struct publish_fields *publish,
+                                   struct memory_charge charge);
 /* Publishes a message to a topic, and assigns its delivery order, envelope
  * (queue/envelope.h) and archive location. `body` is the blob that `publish` borrows from. Subscriptions with full queues are first marked as
  * behind, so that they catch up from the archive later. The caller must call

@@ -52,6 +52,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/lease.c src/broker/lease.h \
 	src/broker/link.c src/broker/link.h \
 	src/broker/login.c src/broker/login.h \
+	src/broker/memory.c src/broker/memory.h \
 	src/broker/message_history.c src/broker/message_history.h \
 	src/broker/metadata.c src/broker/metadata.h \
 	src/broker/operate.c src/broker/operate.h \

@@ -178,8 +178,11 @@ check_header(const struct broker *b, const struct import_header *header)
             return code;
         metadata_bytes += header->queues[i].metadata.size;
     }
-    return broker_stored_bytes(b) + metadata_bytes > b->messages_max ? FAILURE_NO_MEMORY
-                                                                     : 0;
+    return memory_admit(b, operate_creator(b),
+                        (struct memory_charge){
+                            .resident_bytes = metadata_bytes + (uint64_t)header->count *
+                                                                   QUEUE_COST_BYTES,
+                            .stored_bytes = metadata_bytes});
 }
 
 /* Tells the operator why the existing queue `dlq` cannot be the dead-letter queue of the
@@ -334,14 +337,18 @@ broker_import_begin(struct broker *b,
 
 /* --- Frames. Each function returns 0, or an error code without changing anything. --- */
 
-/* Checks that the node and the queue's tenant have space for cost_bytes more. */
+/* Checks that the node and the queue's tenant have space for cost_bytes more, and for the history of a message. */
 static unsigned
 admit(const struct broker *b,
       const struct queue *q,
       uint64_t cost_bytes,
       bool has_dedup)
 {
-    unsigned code = storage_quota_check(b, q->tenant, cost_bytes, has_dedup);
+    uint64_t dedup_bytes = has_dedup ? DEDUP_COST_BYTES : 0;
+    unsigned code = memory_admit(
+        b, q->tenant,
+        (struct memory_charge){cost_bytes + dedup_bytes + MESSAGE_HISTORY_MAX_BYTES,
+                               cost_bytes + dedup_bytes, dedup_bytes});
     if (code != 0 || !disk_space_has_shares(b, q))
         return code;
     code = storage_quota_check_disk(b, q->tenant, q, cost_bytes);
@@ -509,7 +516,8 @@ add_binding(struct import *x, const struct import_frame *frame)
     if (to != q && awaits_archive(to))
         return FAILURE_NOT_NOW;
     unsigned code = topics_import_binding(x->b, to, &frame->binding);
-    if (code == FAILURE_NO_MEMORY || code == FAILURE_NO_DISK_SPACE)
+    if (code == FAILURE_NO_MEMORY || code == FAILURE_MEMORY_SHARE ||
+        code == FAILURE_NO_DISK_SPACE)
         return code;
     if (code != 0 && code != FAILURE_BOUND)
         bytes_printf(&x->progress->notes,

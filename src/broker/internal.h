@@ -34,6 +34,7 @@
 #include "broker/dispatch.h"
 #include "broker/events.h"
 #include "broker/failures.h"
+#include "broker/memory.h"
 #include "broker/pager.h"
 #include "broker/parked.h"
 #include "broker/poller.h"
@@ -91,7 +92,8 @@ struct leader_queue {
      * time the queue spends on isolating messages that may crash consumers
      * (broker/isolation.h). */
     uint64_t isolation_round_ms;
-    uint64_t used_ms; /* When the queue last had a client, request or message. */
+    uint64_t used_ms;   /* When the queue last had a client, request or message. */
+    uint64_t polled_ms; /* When the queue last had a receive request, or 0. */
     /* The consumers whose disconnected sessions are saved for a resume, ordered by
      * expiry. */
     struct tree saved;
@@ -355,10 +357,7 @@ struct broker {
     bool is_quiet;
     /* True if the disks have no space for the log to grow (broker_set_disk_space()). */
     bool is_full;
-    /* True if the node has no free memory (broker_set_memory()). */
-    bool has_memory_pressure;
-    /* The limit in bytes on the message memory of all queues together. */
-    uint64_t messages_max;
+    struct memory_admission memory;
     /* The memory budget of all subscriptions together (broker/subscription_budget.h), or 0
      * if they have none. */
     uint64_t subscription_budget_bytes;
@@ -368,14 +367,10 @@ struct broker {
     uint32_t leases_ended;  /* Leases expired in this iteration. */
     uint64_t released;      /* Sessions ended in this iteration, plus their messages. */
     uint64_t browse_steps;  /* The work of all browsers in this iteration. */
-    uint64_t browsed_bytes; /* The unsent bytes of the deliveries to all browsers. */
     uint64_t links;
     /* The unsent bytes of presettled (at-most-once) deliveries to all clients. They
-     * count towards messages_max. */
+     * count towards the memory budget. */
     uint64_t presettled_bytes;
-    /* While a transaction is being checked, the memory that its sends will use,
-     * counting those that have passed so far. 0 at any other time. */
-    uint64_t admitted_bytes;
     struct transaction_totals transactions;
     struct selective_totals selective;
     struct pager pager;

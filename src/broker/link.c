@@ -99,8 +99,6 @@ link_create(struct broker *b,
     struct queue_spec spec = {
         .name = name, .tier = TIER_STANDARD, .may_be_reserved = true};
     uint64_t batch;
-    if (b->has_memory_pressure)
-        return FAILURE_NO_MEMORY;
     if (name_is_reserved(name) && !operate_has_queue_ids(b, KEPT_QUEUE_NUMBERS))
         return FAILURE_QUEUES;
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
@@ -118,6 +116,8 @@ link_create(struct broker *b,
         return FAILURE_QUEUES;
     if (status == ST_DENIED)
         return FAILURE_QUOTA_QUEUES;
+    if (status == ST_NOMEM)
+        return FAILURE_NO_MEMORY;
     return status == ST_FULL ? FAILURE_NO_DISK_SPACE : FAILURE_NAME;
 }
 
@@ -140,7 +140,8 @@ is_still_permitted(struct broker *b,
 static unsigned
 admit(const struct broker *b, struct tenant *t)
 {
-    uint64_t max = min_u64(LIMIT_LINKS, b->messages_max / LIMIT_LINK_SHARE_BYTES);
+    uint64_t max =
+        min_u64(LIMIT_LINKS, b->memory.budget_bytes / LIMIT_LINK_SHARE_BYTES);
     return b->links >= max ? FAILURE_NO_MEMORY
                            : quota_admit(t, QUOTA_LINKS, 1, max - b->links);
 }
@@ -258,7 +259,9 @@ void
 link_attach(struct broker *b, struct request *login)
 {
     struct leader_queue *lq = NULL;
-    unsigned code = selective_admit(b, login->login->link.selector);
+    const struct link_fields *link = &login->login->link;
+    unsigned code =
+        selective_admit(b, tenant_of_key(b->state, link->key, NULL), link->selector);
     if (code == 0)
         code = prepare_node(b, login);
     if (code == 0)

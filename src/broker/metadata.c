@@ -1,19 +1,10 @@
 /* Applies lists of changes to the metadata of queues and topics, and logs the results. */
 #include "broker/metadata.h"
 
-#include "base/minmax.h"
 #include "base/text.h"
 #include "broker/internal.h"
 #include "broker/operate.h"
 #include "broker/policy.h"
-#include "broker/quota.h"
-#include "broker/storage_quota.h"
-
-/* The metadata of all queues and topics may use at most ALL_MAX_BYTES, and at most 1/ALL_DIVISOR of
- * the memory for messages. Metadata cannot be paged out, and the start of a snapshot copies all of
- * it in one event loop iteration. */
-#define ALL_MAX_BYTES (64u << 20)
-#define ALL_DIVISOR   8
 
 static struct slice
 contents(const struct bytes *buffer)
@@ -95,20 +86,8 @@ static unsigned
 admit(const struct broker *b, const struct queue *q, uint64_t more_bytes)
 {
     struct tenant *owner = q != NULL ? q->tenant : operate_creator(b);
-    uint64_t used_bytes = b->state->metadata_bytes;
-    uint64_t max_bytes = min_u64(ALL_MAX_BYTES, b->messages_max / ALL_DIVISOR);
-    if (b->is_full)
-        return FAILURE_NO_DISK_SPACE;
-    if (used_bytes + more_bytes > max_bytes)
-        return FAILURE_NO_MEMORY;
-    if (owner == NULL)
-        return broker_stored_bytes(b) + more_bytes > b->messages_max ? FAILURE_NO_MEMORY
-                                                                     : 0;
-    if (!storage_quota_has_share(b, owner, ACCOUNT_METADATA, more_bytes, used_bytes,
-                                 max_bytes))
-        return owner->key == NULL ? FAILURE_NO_MEMORY
-                                  : quota_reject(owner, QUOTA_STORED_BYTES, 1);
-    return storage_quota_check(b, owner, more_bytes, false);
+    return b->is_full ? FAILURE_NO_DISK_SPACE
+                      : memory_admit_objects(b, owner, ACCOUNT_METADATA, more_bytes);
 }
 
 unsigned

@@ -22,7 +22,7 @@ struct queue;
  * - FAILURE_TAG if a tag's name or value is too long or contains a control character.
  * - FAILURE_TAGS or FAILURE_METADATA_SIZE if the result exceeds a limit.
  * - FAILURE_STATEMENT_EXISTS or FAILURE_NO_STATEMENT if a change to the policy is impossible.
- * - FAILURE_NO_DISK_SPACE, FAILURE_NO_MEMORY or FAILURE_QUOTA_STORED_BYTES if the map cannot
+ * - FAILURE_NO_DISK_SPACE or an error of memory_admit() if the map cannot
  *   grow. */
 unsigned broker_metadata_prepare(const struct broker *b,
                                  const struct queue *q,

@@ -139,8 +139,12 @@ operate_creator(const struct broker *b)
 unsigned
 operate_admit_queues(const struct broker *b, uint32_t count)
 {
-    return quota_admit(operate_creator(b), QUOTA_QUEUES, count,
-                       LIMIT_QUEUES - b->state->queue_count);
+    struct tenant *t = operate_creator(b);
+    unsigned code =
+        quota_admit(t, QUOTA_QUEUES, count, LIMIT_QUEUES - b->state->queue_count);
+    return code != 0 ? code
+                     : memory_admit_objects(b, t, ACCOUNT_QUEUES,
+                                            (uint64_t)count * QUEUE_COST_BYTES);
 }
 
 static void
@@ -199,8 +203,9 @@ broker_create_queue(struct broker *b,
         name_is_topic(spec->name) ? ST_INVALID : operate_check_queue(b, spec);
     if (status != ST_OK)
         return status;
-    if (operate_admit_queues(b, 1) != 0)
-        return ST_DENIED;
+    unsigned code = operate_admit_queues(b, 1);
+    if (code != 0)
+        return code == FAILURE_QUOTA_QUEUES ? ST_DENIED : ST_NOMEM;
     audit_creation(b, operate_create_queue(b, spec));
     *ret_batch = batch_open_number(b);
     return ST_OK;

@@ -21,9 +21,7 @@
 #include "broker/backlog_reader.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
-#include "broker/publish.h"
 #include "broker/resident_walk.h"
-#include "broker/storage_quota.h"
 
 #define FETCHES_MAX     16
 #define CHUNK_BYTES     (1u << 20)
@@ -438,49 +436,42 @@ plan(struct step *s)
 
 /* --- Fetching --- */
 
-/* Returns how many more bytes the queue may page in within its share of the node's
- * memory. There are two limits:
- *
- * - The messages in flight must fit into the share, so that a consumer that never
- *   acknowledges cannot fill the memory of the whole node.
- * - Their size is only an estimate, so the size of all resident messages is limited
- *   too. This limit is higher than the one for publishes, so that publishes cannot
- *   block page-in. */
-static uint64_t
-share_left_bytes(const struct broker *b, const struct queue *q)
+/* The limits of one PAGE_IN record. Its last message may exceed wanted_bytes, but not allowed_bytes. */
+struct page_in_limits {
+    uint64_t wanted_bytes;
+    uint64_t allowed_bytes;
+};
+
+/* Returns the limits for the fetch's next record. Both are 0 if it must wait for memory. */
+static struct page_in_limits
+limits_of(const struct step *s,
+          const struct fetch *fetch,
+          const struct backlog_segment *g)
 {
-    uint64_t max_bytes = publish_resident_max(b, q);
-    return min_u64(
-        excess_u64(max_bytes, q->counts.in_flight * pager_average_bytes(q)),
-        excess_u64(max_bytes + b->messages_max / 16, queue_resident_bytes(q)));
+    uint64_t min_bytes =
+        max_u64(g->leader.refused_bytes, message_max_cost_bytes(0, true));
+    uint64_t allowed_bytes =
+        pager_available(s->b, g, s->is_starved ? MEMORY_DELIVER : MEMORY_SPARE);
+    bool is_scarce = s->b->memory.has_pressure;
+    if (allowed_bytes < min_bytes && s->is_starved && s->q->counts.in_flight == 0) {
+        allowed_bytes = pager_available(s->b, g, MEMORY_PROGRESS);
+        is_scarce = true;
+    }
+    if (allowed_bytes < min_bytes || fetch->quota_bytes == 0)
+        return (struct page_in_limits){0, 0};
+    return (struct page_in_limits){
+        min_u64(fetch->quota_bytes,
+                is_scarce ? s->b->pager.limits.min_bytes : UINT64_MAX),
+        allowed_bytes};
 }
 
-/* Returns how many bytes the queue may page in from the segment g now. If memory is
- * exhausted, a queue whose consumers are waiting and have nothing in flight may still
- * page in one message, because consuming frees memory. */
-static uint64_t
-capacity_bytes(const struct step *s, const struct backlog_segment *g)
-{
-    uint64_t bytes =
-        min_u64(pager_page_in_capacity(s->b), storage_quota_page_in_bytes(s->b, g));
-    if (setting_is_unlimited(SETTING_MAX_MESSAGES_MEMORY,
-                             s->q->settings[SETTING_MAX_MESSAGES_MEMORY]))
-        bytes = min_u64(bytes, share_left_bytes(s->b, s->q));
-    if (s->b->has_memory_pressure && !s->is_starved)
-        return 0;
-    return bytes == 0 && s->is_starved && s->q->counts.in_flight == 0 &&
-                   !s->has_progress
-               ? 1
-               : bytes;
-}
-
-/* Pages in up to max_bytes of the data that the fetch has, and starts its next read if it
+/* Pages in the data that the fetch has, within the limits, and starts its next read if it
  * needs more. */
 static void
 run_fetch(struct step *s,
           struct fetch *fetch,
           struct backlog_segment *g,
-          uint64_t max_bytes)
+          struct page_in_limits limits)
 {
     struct backlog_reader *reader = &fetch->reader;
     struct page_in_builder builder;
@@ -488,17 +479,19 @@ run_fetch(struct step *s,
     enum reader_result result;
     bool is_done = false;
     backlog_reader_seek(s->b, reader, g, g->front.offset, reader->chunk_bytes);
-    page_in_begin(&builder, g);
+    page_in_begin(&builder, g, limits.allowed_bytes);
     while ((result = backlog_reader_next(s->b, reader, g, &stored)) <=
            READER_CORRUPT_BODY) {
         is_done = g->stream.kind == BACKLOG_WAITING &&
                   stored.message.ready_ms > s->now_ms + TAKE_MS;
-        bool is_wanted = !is_done && builder.memory_bytes < max_bytes;
+        bool is_wanted = !is_done && builder.memory_bytes < limits.wanted_bytes;
         g->leader.is_unreadable = false;
         if (!page_in_add(&builder, g, &stored, is_wanted) ||
             (!is_wanted && backlog_has_message(g, stored.number)))
             break;
     }
+    if (builder.count > 0 || builder.refused_bytes > 0)
+        g->leader.refused_bytes = (uint32_t)builder.refused_bytes;
     if (result == READER_UNREADABLE)
         g->leader.is_unreadable = s->lq->pager.has_had_unreadable = true;
     fetch->quota_bytes = is_done || result == READER_END
@@ -508,6 +501,9 @@ run_fetch(struct step *s,
         s->has_progress = true;
         fetch->used_ms = s->now_ms;
     }
+    /* No read is pending, so only the timer can lead to an attempt with a more urgent need. */
+    if (builder.refused_bytes > 0)
+        timer_advance(s->b, &s->lq->timers[TIMER_PAGE_IN], 0);
     pager_read_ahead(s->b, s->lq, &builder);
 }
 
@@ -533,12 +529,12 @@ run_fetches(struct step *s)
         if (fetch->reader.segment == 0)
             continue;
         struct backlog_segment *g = backlog_find(s->q, fetch->reader.segment);
-        uint64_t max_bytes =
-            g == NULL ? 0 : min_u64(fetch->quota_bytes, capacity_bytes(s, g));
-        if (max_bytes > 0) {
+        struct page_in_limits limits =
+            g == NULL ? (struct page_in_limits){0, 0} : limits_of(s, fetch, g);
+        if (limits.wanted_bytes > 0) {
             /* A fetch without data can always start its read. */
             if (fetch->reader.read.state != READ_DONE || !pager_is_throttled(s->b))
-                run_fetch(s, fetch, g, max_bytes);
+                run_fetch(s, fetch, g, limits);
             else
                 timer_advance(s->b, timer, 0);
             g = backlog_find(s->q, fetch->reader.segment);

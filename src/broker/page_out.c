@@ -55,7 +55,7 @@ rank_queue(struct broker *b, struct leader_queue *lq)
     uint64_t bytes = pageable_bytes(lq);
     if (list_is_linked(&pq->in_rank))
         list_remove(&pq->in_rank);
-    if (bytes >= p->limits.min_bytes) {
+    if (bytes >= pager_min_bytes(b) && bytes > 0) {
         uint64_t rank = min_u64(63 - (uint64_t)__builtin_clzll(bytes), PAGER_RANKS - 1);
         list_push_back(&p->ranks[rank], &pq->in_rank);
     }
@@ -93,13 +93,21 @@ scan_queues(struct broker *b)
 
 /* Returns the memory that pageable messages may use now. The queues that are never
  * paged out (broker/subscription_budget.h) reduce this budget by their own size, but
- * by no more than half. */
+ * by no more than half. A full disk reduces the budget too, because a resident message needs space
+ * in two snapshots and a paged-out message only in one segment. */
 static uint64_t
 current_budget_bytes(const struct broker *b)
 {
     uint64_t bytes = b->pager.limits.budget_bytes;
     bytes -= min_u64(b->state->dedicated_bytes, bytes / 2);
-    return b->has_memory_pressure ? bytes / 4 : bytes;
+    return b->memory.has_pressure || b->is_full ? bytes / 4 : bytes;
+}
+
+/* Returns by how much the admitted memory (broker/memory.h) exceeds half of its limit. */
+static uint64_t
+admitted_excess_bytes(const struct broker *b)
+{
+    return excess_u64(memory_used_bytes(b), b->memory.budget_bytes / 2);
 }
 
 /* Returns by how much the node's resident messages exceed the budget. */
@@ -107,7 +115,8 @@ static uint64_t
 excess_bytes(const struct broker *b)
 {
     uint64_t max_bytes = current_budget_bytes(b) + b->pager.fixed_bytes;
-    return excess_u64(broker_stored_bytes(b), min_u64(max_bytes, b->messages_max / 2));
+    return max_u64(excess_u64(broker_stored_bytes(b), max_bytes),
+                   admitted_excess_bytes(b));
 }
 
 static struct leader_queue *
@@ -355,7 +364,7 @@ page_out(struct broker *b, uint64_t quota_bytes)
     unsigned selections = 0;
     unsigned records = 0;
     while (quota_bytes > 0 && records < TICK_RECORDS_MAX &&
-           selections < TICK_SELECTIONS_MAX) {
+           selections < TICK_SELECTIONS_MAX && disk_space_allows_page_out(b)) {
         if (b->pager.selection.lq != NULL) {
             quota_bytes = excess_u64(quota_bytes, continue_selection(b));
             records++;
@@ -375,10 +384,11 @@ page_out_tick(struct broker *b)
     uint64_t stored_bytes = broker_stored_bytes(b);
     uint64_t budget = p->limits.budget_bytes;
     bool is_needed =
-        stored_bytes > current_budget_bytes(b) ||
+        stored_bytes > current_budget_bytes(b) || admitted_excess_bytes(b) > 0 ||
         (b->state->backlog_bytes > budget / 2 && stored_bytes > p->limits.append_bytes);
     p->has_work = false;
-    if ((!is_needed && p->selection.lq == NULL) || budget == 0 || b->is_full) {
+    if ((!is_needed && p->selection.lq == NULL) || budget == 0 ||
+        !disk_space_allows_page_out(b)) {
         p->stored_bytes = stored_bytes;
         return;
     }

@@ -9,9 +9,6 @@
 
 #include <assert.h>
 
-/* Page-in continues under memory pressure, because only consumers and purges can relieve
- * it. Each record is then limited to this size. */
-#define PRESSURE_BYTES (64u << 10)
 #define TICK_BYTES_MAX (2u << 20)
 
 struct arrival {
@@ -21,17 +18,12 @@ struct arrival {
 };
 
 uint64_t
-pager_page_in_capacity(const struct broker *b)
+pager_available(const struct broker *b,
+                const struct backlog_segment *g,
+                enum memory_need need)
 {
-    uint64_t free_bytes = excess_u64(b->messages_max, broker_stored_bytes(b));
-    return b->has_memory_pressure ? min_u64(free_bytes, PRESSURE_BYTES) : free_bytes;
-}
-
-bool
-pager_is_short_of_memory(const struct broker *b)
-{
-    return b->has_memory_pressure ||
-           broker_stored_bytes(b) >= b->messages_max - b->messages_max / 8;
+    return memory_available(b, need, charges_largest(g->charges),
+                            state_queue(b->state, g->queue));
 }
 
 /* Look-ahead and compaction page messages in even if consumers take none. Without a

@@ -4,19 +4,18 @@
 #ifndef HF_BROKER_PAGE_RECORDS_H
 #define HF_BROKER_PAGE_RECORDS_H
 
+#include "broker/memory.h"
 #include "queue/backlog.h"
 
 struct broker;
 struct leader_queue;
 
-/* Returns how much message memory a PAGE_IN record may use now. The record's last
- * message may exceed the result. Returns 0 if page-in must wait because the node's
- * memory is full. Background work must also wait while broker.is_quiet is set. */
-uint64_t pager_page_in_capacity(const struct broker *b);
-
-/* Returns true if the remaining memory is reserved for the page-in of consumers. A command must
- * then not page in messages that would stay resident. */
-bool pager_is_short_of_memory(const struct broker *b);
+/* Returns how much memory a PAGE_IN record for g may use now, for page_in_begin(). The share of the
+ * tenant that has the most bytes in g applies. Background work must also wait while broker.is_quiet
+ * is set. */
+uint64_t pager_available(const struct broker *b,
+                         const struct backlog_segment *g,
+                         enum memory_need need);
 
 /* Applies the builder's PAGE_IN record and adds it to the open batch, unless it has no
  * effect. Frees builder->messages. Pointers to the queue's segments become invalid.

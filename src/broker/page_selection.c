@@ -55,8 +55,8 @@ selection_fini(struct selection *selection)
 static uint64_t
 min_selection_bytes(const struct selector *s)
 {
-    const struct pager_limits *limits = &s->b->pager.limits;
-    return s->is_deep_only ? limits->append_bytes : limits->min_bytes;
+    return s->is_deep_only ? s->b->pager.limits.append_bytes
+                           : max_u64(pager_min_bytes(s->b), 1);
 }
 
 static struct backlog_segment *
@@ -258,7 +258,7 @@ front_takes(const struct selector *s,
 {
     if (pager_has_consumers(s->b, s->lq))
         return bytes < window_bytes + window_bytes / 8;
-    return bytes + message_cost_bytes(m) <= s->b->pager.limits.min_bytes;
+    return bytes + message_cost_bytes(m) <= pager_min_bytes(s->b);
 }
 
 /* Returns the last of the messages that the queue will deliver next, or NULL. */

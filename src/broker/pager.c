@@ -23,7 +23,7 @@ void
 pager_init(struct broker *b, const struct broker_options *options)
 {
     struct pager *p = &b->pager;
-    uint64_t budget = min_u64(options->resident_bytes, b->messages_max / 2);
+    uint64_t budget = min_u64(options->resident_bytes, b->memory.budget_bytes / 2);
     /* Page-in continues if page-out is off, and then uses the default thresholds. */
     uint64_t scale = budget == 0 ? DEFAULT_BUDGET_BYTES : budget;
     uint32_t segment_bytes =
@@ -36,7 +36,7 @@ pager_init(struct broker *b, const struct broker_options *options)
         .min_messages = (uint32_t)clamp_u64(scale >> 16, 1, 16),
         .key_bytes = (uint32_t)clamp_u64(scale / 2, 1, 64u << 10),
         .append_bytes = (uint32_t)clamp_u64(scale / 4, 1, 1u << 20),
-        .look_ahead_bytes = min_u64(LOOK_AHEAD_BYTES, b->messages_max / 4),
+        .look_ahead_bytes = min_u64(LOOK_AHEAD_BYTES, b->memory.budget_bytes / 4),
         .compact_after_ms = (uint32_t)max_u64(
             (uint64_t)COMPACT_AFTER_MS * segment_bytes / BACKLOG_SEGMENT_BYTES, 2000),
     };
@@ -87,6 +87,12 @@ pager_queue_fini(struct broker *b, struct leader_queue *lq)
         list_remove(&pq->in_deep);
 }
 
+uint64_t
+pager_min_bytes(const struct broker *b)
+{
+    return memory_is_short(b) ? 0 : b->pager.limits.min_bytes;
+}
+
 /* --- Consumers --- */
 
 uint64_t
@@ -100,7 +106,7 @@ struct window
 pager_window_of(const struct broker *b, const struct queue *q, uint64_t bytes)
 {
     const struct pager_limits *limits = &b->pager.limits;
-    uint64_t max_bytes = min_u64(PAGER_WINDOW_MAX_BYTES, b->messages_max / 32);
+    uint64_t max_bytes = min_u64(PAGER_WINDOW_MAX_BYTES, b->memory.budget_bytes / 32);
     uint64_t min_bytes =
         max_u64(limits->min_bytes,
                 min_u64(limits->min_messages * pager_average_bytes(q), max_bytes / 4));
@@ -153,8 +159,11 @@ pager_is_starved(const struct broker *b, const struct leader_queue *lq)
 bool
 pager_may_look_ahead(const struct broker *b, const struct queue *q)
 {
+    const struct backlog_segment *g = backlog_after(q, 0);
+    uint64_t account = g == NULL ? q->tenant->account : charges_largest(g->charges);
     return queue_resident_bytes(q) < b->pager.limits.look_ahead_bytes &&
-           broker_stored_bytes(b) < b->messages_max / 4 * 3 && !b->has_memory_pressure;
+           memory_queue_used_bytes(q) < b->memory.budget_bytes / 4 &&
+           memory_available(b, MEMORY_SPARE, account, q) > 0;
 }
 
 /* --- The operator's view --- */

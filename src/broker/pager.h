@@ -136,7 +136,7 @@ struct window {
 
 /* --- Shared state (pager.c) --- */
 
-/* Initializes the pager. b->messages_max must be set. */
+/* Initializes the pager. b->memory must be initialized. */
 void pager_init(struct broker *b, const struct broker_options *options);
 
 /* Initializes lq->pager, and resets the leader's fields in the queue's segments. */
@@ -145,6 +145,11 @@ void pager_queue_init(struct broker *b, struct leader_queue *lq);
 /* Cancels all paging work of the queue. No receive request may still be waiting in
  * lq->pager.polls. */
 void pager_queue_fini(struct broker *b, struct leader_queue *lq);
+
+/* Returns the size of the smallest page-out, which is also the size of the messages that a queue
+ * without consumers keeps resident. Returns 0 while memory is short, because the sum over all queues
+ * has no other bound. */
+uint64_t pager_min_bytes(const struct broker *b);
 
 /* Returns the average size of the queue's messages, which is above 0. */
 uint64_t pager_average_bytes(const struct queue *q);

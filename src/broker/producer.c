@@ -8,7 +8,6 @@
 #include "base/mem.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
-#include "broker/storage_quota.h"
 #include "queue/producer.h"
 
 #include <stdlib.h>
@@ -21,16 +20,10 @@
  * producer that has been idle this long is evicted, so that its client has time to
  * reconnect. */
 #define EVICT_WINDOW_AFTER_MS 30000
-/* The memory limit of all in-flight windows, unless the node has little memory. It also
- * bounds the time that snapshot_begin() needs to encode them. */
-#define WINDOWS_MAX_BYTES     (96u << 20)
 /* In-flight windows (queue/producer.h) have a common memory limit. To enforce it, the
  * broker evicts idle producers only from tenants that use at least
  * 1/SMALL_WINDOWS_DIVISOR of that limit. */
 #define SMALL_WINDOWS_DIVISOR 64
-/* Idle producers are evicted if there is more than one producer for this many bytes of
- * the node's message memory. */
-#define PRODUCER_SHARE_BYTES  8192
 
 static struct producer *
 first_idle(const struct leader_queue *lq)
@@ -179,7 +172,7 @@ windows_bytes(const struct state *s)
 static uint64_t
 windows_max_bytes(const struct broker *b)
 {
-    return MIN(b->messages_max / 8, WINDOWS_MAX_BYTES);
+    return memory_pool_bytes(b, ACCOUNT_WINDOWS);
 }
 
 /* Selects the queue from which to evict a producer, or returns NULL if there is none.
@@ -212,14 +205,11 @@ find_largest(const struct broker *b,
     return largest;
 }
 
-/* Returns true if the client's tenant may have another producer, given that all tenants
- * together may have max_count producers. */
 static bool
-has_share(const struct broker *b, const struct client *c, uint64_t max_count)
+has_share(const struct broker *b, const struct client *c)
 {
-    return storage_quota_has_share(b, c->tenant, ACCOUNT_PRODUCERS, PRODUCER_COST_BYTES,
-                                   b->state->producers * PRODUCER_COST_BYTES,
-                                   max_count * PRODUCER_COST_BYTES);
+    return memory_pool_allows(b, ACCOUNT_PRODUCERS, c->tenant->account,
+                              PRODUCER_COST_BYTES);
 }
 
 /* Selects the queue from which to evict an idle producer when the client's tenant may
@@ -246,7 +236,7 @@ find_queue_to_evict_from(const struct broker *b, const struct client *c)
     if (q->producers.count >= q->settings[SETTING_MAX_TASKS] + PRODUCERS_EXTRA_MAX &&
         first_idle(lq) != NULL)
         return lq;
-    if (!has_share(b, c, MIN(PRODUCERS_MAX, b->messages_max / PRODUCER_SHARE_BYTES)))
+    if (!has_share(b, c))
         return find_at_least_as_large(b, c);
     if (windows_bytes(b->state) > windows_max_bytes(b) / 2)
         return find_largest(b, ACCOUNT_WINDOWS,
@@ -263,9 +253,8 @@ producer_complete_sequence(const struct broker *b,
     const struct producer *p = c->producer;
     sequence->producer = p->number;
     if (producer_window_size(p) >= PRODUCER_WINDOW_MIN &&
-        !storage_quota_has_share(b, c->tenant, ACCOUNT_WINDOWS,
-                                 PRODUCER_PUBLISH_COST_BYTES, windows_bytes(b->state),
-                                 windows_max_bytes(b)))
+        !memory_pool_allows(b, ACCOUNT_WINDOWS, c->tenant->account,
+                            PRODUCER_PUBLISH_COST_BYTES))
         sequence->forgotten = MAX(sequence->forgotten, producer_window_at(p, 0)->seq);
 }
 
@@ -286,7 +275,7 @@ producer_check_login(const struct broker *b,
                      const struct client *c,
                      const struct login_fields *login)
 {
-    return !has_share(b, c, PRODUCERS_MAX) && find_requested(c, login) == NULL &&
+    return !has_share(b, c) && find_requested(c, login) == NULL &&
                    find_at_least_as_large(b, c) == NULL
                ? FAILURE_NO_MEMORY
                : 0;

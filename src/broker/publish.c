@@ -22,11 +22,8 @@
 
 #include <assert.h>
 
-#define ID_MARGIN_MS     200
-#define CLOCK_AFTER_MS   (LIMIT_ID_AHEAD_MS / 2)
-/* The share of the node's memory for messages that one queue may use by default. It equals a
- * quarter of the node's memory limit. */
-#define RESIDENT_EIGHTHS 5
+#define ID_MARGIN_MS   200
+#define CLOCK_AFTER_MS (LIMIT_ID_AHEAD_MS / 2)
 /* The maximum that one message adds to an entry besides its body, key and attributes: the other
  * fields of its PUBLISH record, and the TOPIC_TRIM record that may follow it. */
 #define MESSAGE_OVERHEAD_BYTES                                                         \
@@ -92,15 +89,6 @@ publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes)
     return total_bytes <= BATCH_GROUP_MAX_BYTES;
 }
 
-uint64_t
-publish_resident_max(const struct broker *b, const struct queue *q)
-{
-    uint64_t max_bytes = q->settings[SETTING_MAX_MESSAGES_MEMORY];
-    return setting_is_unlimited(SETTING_MAX_MESSAGES_MEMORY, max_bytes)
-               ? b->messages_max / 8 * RESIDENT_EIGHTHS
-               : max_bytes;
-}
-
 void
 publish_apply_defaults(const struct queue *q, struct publish_fields *publish)
 {
@@ -120,6 +108,39 @@ publish_apply_defaults(const struct queue *q, struct publish_fields *publish)
     }
 }
 
+struct memory_charge
+publish_charge(const struct publish_fields *publish, bool has_dedup)
+{
+    uint64_t dedup_bytes = has_dedup ? DEDUP_COST_BYTES : 0;
+    uint64_t bytes = publish->body->size + dedup_bytes +
+                     (publish->producer.seq != 0 ? PRODUCER_PUBLISH_COST_BYTES : 0);
+    return (struct memory_charge){
+        .resident_bytes = message_max_cost_bytes(bytes, publish->fields.durability > 0),
+        .stored_bytes = publish->body->size + dedup_bytes + MESSAGE_COST_BYTES,
+        .dedup_bytes = dedup_bytes,
+    };
+}
+
+/* Checks the shares of the disk for a durable message of cost_bytes. */
+static unsigned
+check_disk(const struct broker *b,
+           const struct leader_queue *lq,
+           struct tenant *tenant,
+           uint64_t cost_bytes)
+{
+    const struct queue *q = lq->queue;
+    if (disk_space_has_shares(b, q)) {
+        unsigned code = storage_quota_check_disk(
+            b, tenant, q, b->memory.pending.stored_bytes + cost_bytes);
+        if (code != 0)
+            return code;
+        if (!disk_space_allows(b, q, lq->admitted.disk_bytes + cost_bytes))
+            return FAILURE_NO_DISK_SPACE;
+    }
+    return b->is_full ? FAILURE_NO_DISK_SPACE : 0;
+}
+
+/* The disk is checked before the memory, because a full disk also fills the memory. */
 unsigned
 publish_check_capacity(const struct broker *b,
                        const struct leader_queue *lq,
@@ -134,25 +155,22 @@ publish_check_capacity(const struct broker *b,
         return FAILURE_QUEUE_FULL;
     uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
     uint64_t added_bytes = lq->presettled_bytes + lq->admitted.memory_bytes + cost;
-    if (queue_memory_bytes(q) + added_bytes >
-            q->settings[SETTING_MAX_MESSAGES_MEMORY] ||
-        queue_resident_bytes(q) + added_bytes > publish_resident_max(b, q))
+    if (queue_memory_bytes(q) + added_bytes > q->settings[SETTING_MAX_MESSAGES_MEMORY])
         return FAILURE_QUEUE_MEMORY;
     if (!has_valid_fields(publish))
         return FAILURE_INTERNAL;
-    unsigned code = storage_quota_check(b, tenant, b->admitted_bytes + cost, has_dedup);
-    if (code != 0 || (publish->fields.durability == 0 && q->topic == NULL))
+    if (q->topic != NULL && publish->has_bad_labels)
+        return FAILURE_LABELS;
+    unsigned code = publish->fields.durability > 0 || q->topic != NULL
+                        ? check_disk(b, lq, tenant, cost)
+                        : 0;
+    if (code != 0)
         return code;
-    if (disk_space_has_shares(b, q)) {
-        code = storage_quota_check_disk(b, tenant, q, b->admitted_bytes + cost);
-        if (code != 0)
-            return code;
-        if (!disk_space_allows(b, q, lq->admitted.disk_bytes + cost))
-            return FAILURE_NO_DISK_SPACE;
-    }
-    if (q->topic != NULL)
-        return fanout_check(b, lq, tenant, publish);
-    return b->is_full ? FAILURE_NO_DISK_SPACE : 0;
+    if (memory_queue_used_bytes(q) + added_bytes > memory_queue_max_bytes(b, q))
+        return FAILURE_QUEUE_MEMORY;
+    struct memory_charge charge = publish_charge(publish, has_dedup);
+    return q->topic != NULL ? fanout_check(b, lq, tenant, publish, charge)
+                            : memory_admit(b, tenant, charge);
 }
 
 unsigned
@@ -170,7 +188,7 @@ publish_check(const struct broker *b,
     if (publish->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES])
         return FAILURE_BODY_SIZE;
     if (c->type == QUEUE_COPY)
-        return b->has_memory_pressure ? FAILURE_NO_MEMORY : 0;
+        return b->memory.has_pressure ? FAILURE_NO_MEMORY : 0;
     return publish_check_capacity(b, c->lq, c->tenant, publish,
                                   publish->dedup_size > 0);
 }

@@ -2,6 +2,7 @@
 #ifndef HF_BROKER_PUBLISH_H
 #define HF_BROKER_PUBLISH_H
 
+#include "broker/memory.h"
 #include "rpc/rpc.h"
 
 struct broker;
@@ -15,13 +16,13 @@ struct tenant;
  * bodies, keys and attributes. The check includes every record that the messages can cause
  * before the request's reply, so an admitted request always fits in one log entry. */
 bool publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes);
-/* Returns how many bytes the resident messages of q may use. If max-messages-memory is unlimited,
- * this is a share of the node's memory for messages, so that a queue whose messages cannot be
- * paged out leaves memory for the other queues. Otherwise it is max-messages-memory. */
-uint64_t publish_resident_max(const struct broker *b, const struct queue *q);
 /* Fills in the durability and the delay if the publish leaves them to the settings of q.
  * If that gives durability 0, removes the sequence number and the deduplication id. */
 void publish_apply_defaults(const struct queue *q, struct publish_fields *publish);
+/* Returns what one message in a queue adds to its tenant's usage. For a topic, pass the result to
+ * fanout_charge(). */
+struct memory_charge publish_charge(const struct publish_fields *publish,
+                                    bool has_dedup);
 /* Returns 0 if the queue can accept the tenant's message now, or else an error code. A message is
  * rejected if it has invalid fields, if the queue is full, if the tenant has reached
  * max-stored-bytes, if memory is low, or if it needs a record and the disks are full. has_dedup

@@ -60,8 +60,8 @@ page_in_chunk(struct broker *b,
     struct page_in_builder builder;
     struct stored_message stored;
     enum reader_result result;
-    page_in_begin(&builder, g);
-    do {
+    page_in_begin(&builder, g, capacity);
+    for (;;) { /* bound: the messages of one chunk */
         result = backlog_reader_next(b, &r->reader, g, &stored);
         if (result != READER_MESSAGE && result != READER_CORRUPT_BODY)
             break;
@@ -69,7 +69,7 @@ page_in_chunk(struct broker *b,
             backlog_reader_seek(b, &r->reader, g, stored.offset, CHUNK_BYTES);
             break;
         }
-    } while (builder.memory_bytes < capacity);
+    }
     r->progress.recovered += builder.count;
     pager_page_in(b, leader_queue_of(state_queue(b->state, g->queue)), &builder);
     return result;
@@ -80,11 +80,12 @@ recovery_step(struct broker *b)
 {
     struct recovery *r = b->recovery;
     const struct backlog_segment *g = find_segment(b, &r->progress);
-    uint64_t capacity = pager_page_in_capacity(b);
+    uint64_t capacity = g == NULL ? 0 : pager_available(b, g, MEMORY_DELIVER);
     if (g != NULL && (capacity == 0 || b->is_quiet)) {
         timer_set(b, &r->timer, b->clock.time_ms + RETRY_MS);
         return;
     }
+    uint64_t recovered = r->progress.recovered;
     enum reader_result result =
         g == NULL ? READER_END : page_in_chunk(b, r, g, capacity);
     if (result == READER_END || result == READER_UNREADABLE) {
@@ -92,7 +93,9 @@ recovery_step(struct broker *b)
         backlog_reader_release(b, &r->reader);
         timer_cancel(b, &r->timer);
     } else if (result != READER_WAIT) {
-        timer_set(b, &r->timer, 0);
+        /* If no message was recovered, the next one did not fit into memory. */
+        timer_set(b, &r->timer,
+                  r->progress.recovered > recovered ? 0 : b->clock.time_ms + RETRY_MS);
     }
 }
 

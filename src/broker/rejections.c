@@ -40,6 +40,7 @@ rejection_reason_of(unsigned code)
     case FAILURE_QUEUE_MEMORY:
         return REJECTED_QUEUE_MEMORY;
     case FAILURE_NO_MEMORY:
+    case FAILURE_MEMORY_SHARE:
         return REJECTED_NODE_MEMORY;
     case FAILURE_NO_DISK_SPACE:
         return REJECTED_DISK_FULL;

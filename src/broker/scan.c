@@ -22,6 +22,11 @@ struct visit {
     void *ctx;
     /* Pointers to the scan window entries that must be paged in. */
     struct bytes wanted;
+    enum memory_need need;
+    uint64_t wanted_bytes; /* The memory that those entries need. */
+    /* If set, the scan ends before an entry that would not fit into memory. */
+    bool checks_first;
+    bool lacks_memory;
 };
 
 static struct stored_message
@@ -49,12 +54,24 @@ visit_entry(struct visit *visit, const struct tree_node *node)
     if (g == NULL || !backlog_has_message(g, entry->number))
         return SCAN_CONTINUE;
     struct stored_message stored = decode(entry);
+    uint64_t bytes =
+        message_max_cost_bytes(message_fields_blob_bytes(&stored.message.fields), true);
+    bool fits =
+        visit->wanted_bytes + bytes <=
+        memory_available(visit->b, visit->need, stored.message.fields.account, q);
+    if (visit->checks_first && !fits) {
+        visit->lacks_memory = true;
+        return SCAN_STOP;
+    }
     struct message *copy = stored_message_load(s, q, &stored);
     enum scan_action action = visit->visit_cb(visit->ctx, copy);
     if (action != SCAN_KEEP)
         stored_message_unload(s, copy);
-    if (action == SCAN_PAGE_IN)
+    if (action == SCAN_PAGE_IN) {
         bytes_put(&visit->wanted, &entry, sizeof(const struct window_entry *));
+        visit->wanted_bytes += bytes;
+        visit->lacks_memory = visit->lacks_memory || !fits;
+    }
     return action;
 }
 
@@ -81,7 +98,8 @@ page_in_some(struct broker *b, const struct window_entry *const *entries, size_t
     const struct backlog_segment *g = backlog_find(q, entries[0]->segment);
     struct page_in_builder builder;
     size_t taken = 0;
-    page_in_begin(&builder, g);
+    page_in_begin(&builder, g,
+                  UINT64_MAX); /* visit_entry() has admitted the messages. */
     for (; taken < count && entries[taken]->queue == q->number &&
            entries[taken]->segment == g->id;
          taken++) {
@@ -257,7 +275,8 @@ scan_range(struct broker *b,
            struct scan_progress *ret_progress)
 {
     const struct queue *q = range->queue;
-    struct visit visit = {b, visit_cb, ctx, {0}};
+    struct visit visit = {b, visit_cb, ctx, .need = range->need,
+                          .checks_first = range->may_page_in};
     struct window_view view = {.entries = NULL};
     struct scan_selection s;
     *ret_progress = (struct scan_progress){.is_end = true};
@@ -282,8 +301,12 @@ scan_range(struct broker *b,
             view.entries, s.is_backward ? &s.high : &s.low, s.is_backward);
     if (view.is_partial)
         *(s.is_backward ? &s.low : &s.high) = view.horizon;
+    struct uuid start = ret_progress->seen;
     bool is_complete = merge(&visit, next, &s, &ret_progress->seen);
     ret_progress->is_end = is_complete && !view.is_partial;
+    assert(range->may_page_in || visit.wanted.size == 0);
+    if (visit.lacks_memory && uuid_compare(&start, &ret_progress->seen) == 0)
+        return ST_NOMEM;
     if (is_complete && view.is_partial)
         ret_progress->seen = view.horizon;
     page_in_wanted(&visit);
@@ -327,6 +350,10 @@ visit_ids(struct visit *visit, struct scan_selection *s)
     struct tree_node *next[SOURCES] = {[SOURCE_WINDOW] = tree_first(view.entries)};
     struct uuid seen;
     (void)merge(visit, next, s, &seen);
+    if (visit->lacks_memory) {
+        bytes_fini(&visit->wanted);
+        return ST_NOMEM;
+    }
     page_in_wanted(visit);
     return ST_OK;
 }
@@ -337,7 +364,7 @@ scan_ids(struct broker *b,
          scan_visit_cb *visit_cb,
          void *ctx)
 {
-    struct visit visit = {b, visit_cb, ctx, {0}};
+    struct visit visit = {b, visit_cb, ctx, .need = ids->need};
     struct scan_selection s = {
         .class = ids->class,
         .queue = ids->queue == NULL ? 0 : ids->queue->number,
@@ -389,7 +416,9 @@ scan_find(struct broker *b,
     if (m == NULL) {
         bool is_change = (flags & FIND_PAGE_IN) != 0;
         struct scan_range range = scan_range_of(b->state, q, (flags & FIND_DEAD) != 0);
-        struct visit visit = {b, is_change ? page_in_cb : keep_cb, &m, {0}};
+        struct visit visit = {b, is_change ? page_in_cb : keep_cb, &m,
+                              .need = (flags & FIND_TO_DELETE) != 0 ? MEMORY_DELETE
+                                                                    : MEMORY_STORE};
         struct scan_selection s = {.queue = range.queue->number,
                                    .has_live =
                                        (flags & FIND_LIVE) != 0 || !range.is_dead,
@@ -426,5 +455,7 @@ scan_failure(enum status status)
         return 0;
     if (status == ST_NOTFOUND)
         return FAILURE_NO_MESSAGE;
+    if (status == ST_NOMEM)
+        return FAILURE_NO_MEMORY;
     return status == ST_IO ? FAILURE_BACKLOG_READ : FAILURE_BACKLOG_SEARCH;
 }

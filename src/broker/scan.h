@@ -14,6 +14,7 @@
 #ifndef HF_BROKER_SCAN_H
 #define HF_BROKER_SCAN_H
 
+#include "broker/memory.h"
 #include "queue/state.h"
 
 #define SCAN_IDS_MAX   16
@@ -64,6 +65,10 @@ struct scan_range {
     /* The scan starts just beyond this id, or at the first message if it is NULL. */
     const struct uuid *after;
     const struct uuid *last; /* The last id to visit, or NULL for no limit. */
+    /* Must be set if the callback can return SCAN_PAGE_IN. The scan then ends before a paged-out
+     * message for which `need` gets no memory. */
+    bool may_page_in;
+    enum memory_need need;
 };
 
 struct scan_progress {
@@ -89,7 +94,8 @@ scan_range_of(const struct state *s, const struct queue *q, bool is_dead);
  * callback must limit the number of resident messages. The errors are:
  * - ST_AGAIN if the call must be repeated later.
  * - ST_TIMEOUT if the scan has exceeded SCAN_MAX_BYTES.
- * - ST_IO if a segment that it needs is missing or corrupt. */
+ * - ST_IO if a segment that it needs is missing or corrupt.
+ * - ST_NOMEM if there is no memory to page in the first message. */
 enum status scan_range(struct broker *b,
                        const struct scan_range *range,
                        scan_visit_cb *visit_cb,
@@ -101,12 +107,14 @@ struct scan_ids {
     const struct queue *queue; /* The queue to search, or NULL for all queues. */
     /* For SCAN_FOR_HANDLES, the queue that received the request. */
     const struct queue *requester;
+    enum memory_need need; /* The need for the messages that are paged in. */
     uint32_t count;
     struct uuid ids[SCAN_IDS_MAX];
 };
 
 /* Visits the paged-out messages and dead letters that have one of the ids. Does not
- * visit resident messages. Has the errors of scan_range(). */
+ * visit resident messages. Has the errors of scan_range(). After ST_NOMEM the callback may have
+ * been called, but no message was paged in. */
 enum status scan_ids(struct broker *b,
                      const struct scan_ids *ids,
                      scan_visit_cb *visit_cb,
@@ -116,6 +124,8 @@ enum status scan_ids(struct broker *b,
 #define FIND_LIVE    1u /* Finds waiting and in-flight messages. */
 #define FIND_DEAD    2u /* Finds dead letters, also in a subscription's NAME.dlq. */
 #define FIND_PAGE_IN 4u /* Makes the message resident, so that it can be changed. */
+#define FIND_TO_DELETE                                                                 \
+    8u /* With FIND_PAGE_IN: the caller deletes the message at once. */
 
 /* Stores q's message with this id in *ret_message. Unless FIND_PAGE_IN is set, it may
  * be a copy, and the caller must pass it to scan_release(). Returns ST_NOTFOUND if there

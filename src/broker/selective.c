@@ -52,6 +52,8 @@ selective_begin(struct consumer *consumer)
         return;
     struct selective *s = mem_calloc(1, sizeof *s);
     s->consumer = consumer;
+    s->account = consumer->client != NULL ? consumer->client->tenant->account
+                                          : consumer->lq->queue->tenant->account;
     list_init(&s->groups);
     list_init(&s->exclusions);
     list_push_back(&searches_of(consumer->lq)->members, &s->in_members);

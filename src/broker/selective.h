@@ -33,25 +33,26 @@ struct predicate;
 
 /* The state of the selective consumers of all queues. A zeroed struct is empty. */
 struct selective_totals {
-    uint64_t selectors;      /* The number of consumers that have a selector. */
-    uint64_t selector_bytes; /* The memory of the long selectors. */
-    uint64_t entries;        /* The number of groups and exclusions. */
+    uint64_t selectors; /* The number of consumers that have a selector. */
     /* The decoded properties of recently examined messages. NULL if `selectors` is 0. */
     struct cached_view *views;
 };
 
 /* --- The rules (selective_rules.c) --- */
 
-/* Returns 0 if the node has memory for another consumer with this selector text, which may be NULL.
- * Otherwise returns FAILURE_SELECTORS. */
-unsigned selective_admit(const struct broker *b, const struct blob *selector);
+/* Returns 0 if the tenant has memory for another consumer with this selector text, which may be
+ * NULL. Otherwise returns FAILURE_SELECTORS. t is NULL if the consumer's access key was deleted. */
+unsigned selective_admit(const struct broker *b,
+                         const struct tenant *t,
+                         const struct blob *text);
 
-/* Compiles a JMS selector, and counts its memory towards the node's limit for
- * selectors, which selective_admit() enforces. Returns NULL if the text is invalid. */
-struct predicate *selective_compile(struct broker *b, const struct blob *text);
+/* Compiles a JMS selector, and charges its memory to the account. Returns NULL if the text is
+ * invalid. */
+struct predicate *
+selective_compile(struct broker *b, uint64_t account, const struct blob *text);
 
 /* Frees a result of selective_compile() and reverses its charge. Accepts NULL. */
-void selective_release(struct broker *b, struct predicate *selector);
+void selective_release(struct broker *b, uint64_t account, struct predicate *selector);
 
 /* Gives a selector to a consumer that has none. `text` is borrowed. If it is NULL, the function
  * does nothing. An invalid selector matches no message. */

@@ -14,6 +14,10 @@ struct search_cursor {
 /* The state of a selective consumer. */
 struct selective {
     struct consumer *consumer;
+    /* The account that is charged for the groups and exclusions. It is that of the queue's tenant
+     * if a new leader restored the groups before the client reattached. */
+    uint64_t account;
+    uint64_t selector_account;
     struct list_node in_members;
     /* The node in searches.active or searches.idle. It is linked while the consumer can accept a
      * message. */

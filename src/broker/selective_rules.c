@@ -11,17 +11,13 @@
 #include "queue/keys.h"
 #include "queue/message_source.h"
 
-/* A selector of up to this many bytes does not count towards BUDGET_BYTES. */
+/* A selector of up to this many bytes is part of its link's memory, and is not charged. */
 #define SHORT_SELECTOR_BYTES 256
-/* The node's memory limit for all selectors that exceed SHORT_SELECTOR_BYTES. All
- * message groups and exclusions together have a separate limit of the same size.
- * Neither limit exceeds 1/16 of the node's memory for messages. */
-#define BUDGET_BYTES         (32u << 20)
 #define ENTRY_BYTES          96 /* The memory of a group or an exclusion. */
 /* The number of exclusions, and of groups without a message in flight, that a consumer may keep. */
 #define ENTRIES_MAX          16384
-/* Replaces ENTRIES_MAX while the groups and exclusions of all consumers have reached
- * their memory limit. */
+/* Replaces ENTRIES_MAX while the tenant has used its share of the memory for groups and
+ * exclusions. */
 #define ENTRIES_MIN          16
 /* The number of exclusions that are examined to find one whose message is gone. */
 #define CANDIDATES_MAX       8
@@ -65,28 +61,21 @@ searches_of(const struct selective *s)
     return s->consumer->lq->searches;
 }
 
-static uint64_t
-budget_bytes(const struct broker *b)
+static uint32_t
+entries_max(const struct broker *b, const struct selective *s)
 {
-    return min_u64(BUDGET_BYTES, b->messages_max / 16);
+    return memory_pool_allows(b, ACCOUNT_GROUPS, s->account, ENTRY_BYTES) ? ENTRIES_MAX
+                                                                          : ENTRIES_MIN;
 }
 
-static uint32_t
-entries_max(const struct broker *b)
+/* Charges a group or an exclusion if sign is 1, and reverses that if sign is UINT64_MAX. */
+static void
+charge_entry(struct broker *b, const struct selective *s, uint64_t sign)
 {
-    return b->selective.entries < budget_bytes(b) / ENTRY_BYTES ? ENTRIES_MAX
-                                                                : ENTRIES_MIN;
+    account_add(&b->state->accounts, s->account, ACCOUNT_GROUPS, sign * ENTRY_BYTES);
 }
 
 /* --- Selectors --- */
-
-unsigned
-selective_admit(const struct broker *b, const struct blob *selector)
-{
-    bool is_long = selector != NULL && selector->size > SHORT_SELECTOR_BYTES;
-    return is_long && b->selective.selector_bytes >= budget_bytes(b) ? FAILURE_SELECTORS
-                                                                     : 0;
-}
 
 /* The gateway has a second copy of the text. */
 static uint64_t
@@ -97,19 +86,34 @@ charged_bytes(const struct predicate *selector)
                                             : 0;
 }
 
+unsigned
+selective_admit(const struct broker *b, const struct tenant *t, const struct blob *text)
+{
+    if (text == NULL || text->size <= SHORT_SELECTOR_BYTES)
+        return 0;
+    struct predicate *selector =
+        predicate_compile(FILTER_JMS_SELECTOR, blob_slice(text), NULL);
+    bool fits = memory_pool_allows(b, ACCOUNT_SELECTORS, t == NULL ? 0 : t->account,
+                                   charged_bytes(selector));
+    predicate_free(selector);
+    return fits ? 0 : FAILURE_SELECTORS;
+}
+
 struct predicate *
-selective_compile(struct broker *b, const struct blob *text)
+selective_compile(struct broker *b, uint64_t account, const struct blob *text)
 {
     struct predicate *selector =
         predicate_compile(FILTER_JMS_SELECTOR, blob_slice(text), NULL);
-    b->selective.selector_bytes += charged_bytes(selector);
+    account_add(&b->state->accounts, account, ACCOUNT_SELECTORS,
+                charged_bytes(selector));
     return selector;
 }
 
 void
-selective_release(struct broker *b, struct predicate *selector)
+selective_release(struct broker *b, uint64_t account, struct predicate *selector)
 {
-    b->selective.selector_bytes -= charged_bytes(selector);
+    account_add(&b->state->accounts, account, ACCOUNT_SELECTORS,
+                -charged_bytes(selector));
     predicate_free(selector);
 }
 
@@ -123,7 +127,8 @@ selective_set_selector(struct broker *b,
     selective_begin(consumer);
     struct selective *s = consumer->selective;
     s->has_selector = true;
-    s->selector = selective_compile(b, text);
+    s->selector_account = consumer->client->tenant->account;
+    s->selector = selective_compile(b, s->selector_account, text);
     b->selective.selectors++;
 }
 
@@ -139,7 +144,7 @@ static void
 free_selector(struct broker *b, struct selective *s)
 {
     struct selective_totals *totals = &b->selective;
-    selective_release(b, s->selector);
+    selective_release(b, s->selector_account, s->selector);
     totals->selectors -= s->has_selector;
     if (totals->selectors > 0 || totals->views == NULL)
         return;
@@ -229,7 +234,7 @@ free_exclusion(struct broker *b, struct selective *s, struct list_node *node)
     list_remove(node);
     mem_free(e);
     s->exclusion_count--;
-    b->selective.entries--;
+    charge_entry(b, s, UINT64_MAX);
 }
 
 /* Frees one of the consumer's oldest exclusions if its message has left the queue, and returns
@@ -258,7 +263,7 @@ selective_exclude(struct broker *b, struct consumer *consumer, const struct uuid
     struct selective *s = consumer->selective;
     if (is_excluded(s, id))
         return;
-    if (!free_obsolete_exclusion(b, s) && s->exclusion_count >= entries_max(b)) {
+    if (!free_obsolete_exclusion(b, s) && s->exclusion_count >= entries_max(b, s)) {
         free_exclusion(b, s, list_first(&s->exclusions));
         s->has_forgotten = true;
     }
@@ -267,7 +272,7 @@ selective_exclude(struct broker *b, struct consumer *consumer, const struct uuid
     map_insert(&searches_of(s)->exclusions, &e->in_exclusions, hash_exclusion(s, id));
     list_push_back(&s->exclusions, &e->in_consumer);
     s->exclusion_count++;
-    b->selective.entries++;
+    charge_entry(b, s, 1);
     /* If the exclusion is being restored after a failover, other consumers may have
      * skipped the message because this consumer owns its group. They may receive it
      * now, so make them examine it again. */
@@ -334,7 +339,7 @@ release_group(struct broker *b, struct group *g)
     map_remove(&lq->searches->groups, &g->in_groups);
     list_remove(&g->in_owner);
     g->owner->group_count--;
-    b->selective.entries--;
+    charge_entry(b, g->owner, UINT64_MAX);
     mem_free(g);
 }
 
@@ -365,7 +370,7 @@ mark_in_flight(const struct selective *s, bool is_in_flight)
 static void
 trim_groups(struct broker *b, struct selective *s)
 {
-    uint32_t max = entries_max(b);
+    uint32_t max = entries_max(b, s);
     uint32_t unacked = s->consumer->session->unacked_count;
     if (s->group_count < max + 2 * unacked)
         return;
@@ -388,7 +393,7 @@ add_group(struct broker *b, struct selective *s, const struct message *m)
     map_insert(&searches_of(s)->groups, &g->in_groups, hash_group(m));
     list_push_back(&s->groups, &g->in_owner);
     s->group_count++;
-    b->selective.entries++;
+    charge_entry(b, s, 1);
 }
 
 void

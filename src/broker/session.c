@@ -477,7 +477,9 @@ session_drop(struct broker *b, struct client *c)
     const struct queue *q = x->queue;
     mark_sent(x, c->frames_sent);
     consumer_leave(b, consumer);
-    bool has_capacity = q->counts.saved_sessions < q->settings[SETTING_MAX_TASKS];
+    bool has_capacity =
+        q->counts.saved_sessions < q->settings[SETTING_MAX_TASKS] &&
+        memory_pool_allows(b, ACCOUNT_SESSIONS, q->tenant->account, SESSION_COST_BYTES);
     if (x->unacked_count == 0 && !(x->has_received && has_capacity))
         consumer_end(b, consumer, ENDING_LOST);
     else

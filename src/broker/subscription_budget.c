@@ -8,14 +8,16 @@
  * it once.
  *
  * Stalled subscriptions can still use up the budget one after another, and they never give
- * memory back. A reserve beyond the budget keeps the other subscriptions working:
+ * memory back. A reserve beyond the budget keeps the subscriptions that have consumers working:
  *
- * - A subscription that has consumers may grow to a small part of the free reserve, so
- *   that it does not fall behind its topic during a burst.
- * - If all waiting messages are delayed or blocked by their keys, a subscription may grow
- *   while it is smaller than the free reserve, so that it finds later messages to deliver.
- * - A subscription without waiting messages may always accept more. Its messages in flight
- *   are bounded by its consumers. */
+ * - Such a subscription may grow to a small part of the free reserve, so that it does not fall
+ *   behind its topic during a burst.
+ * - If all waiting messages are delayed or blocked by their keys, it may grow while it is smaller
+ *   than the free reserve, so that it finds later messages to deliver.
+ * - Without waiting messages, it may always accept more.
+ *
+ * These rules decide only when a subscription falls behind. The memory admission (broker/memory.h)
+ * bounds their sum. */
 #include "broker/subscription_budget.h"
 
 #include "base/minmax.h"
@@ -29,6 +31,8 @@
 #define RESERVE_BUDGETS  4 /* The size of the reserve as a multiple of the budget. */
 /* A subscription with consumers may grow to 1/BURST_DIVISOR of the free reserve. */
 #define BURST_DIVISOR    32
+/* A consumer that uses short polls counts as present for this long after each request. */
+#define POLLED_MS        60000
 
 uint64_t
 subscription_budget_total(uint64_t resident_bytes, uint64_t messages_max)
@@ -38,9 +42,17 @@ subscription_budget_total(uint64_t resident_bytes, uint64_t messages_max)
     return min_u64(max_u64(resident_bytes / 2, BUDGET_MIN_BYTES), messages_max / 4);
 }
 
+bool
+subscription_has_consumers(const struct broker *b, const struct subscription *sub)
+{
+    const struct queue *q = sub->queue;
+    const struct leader_queue *lq = leader_queue_of(q);
+    return q->session_order.count > 0 || q->counts.in_flight > 0 ||
+           lq->poll_count > 0 || b->clock.time_ms < lq->polled_ms + POLLED_MS;
+}
+
 /* Returns true if a consumer wants a message but none of the subscription's messages
- * can be delivered. A consumer that uses short polls is invisible between its requests,
- * so a subscription without sessions is assumed to have a waiting consumer. */
+ * can be delivered. A subscription without sessions has consumers that poll. */
 static bool
 is_starved(const struct broker *b, const struct queue *q)
 {
@@ -64,13 +76,13 @@ subscription_budget_left(const struct broker *b,
     /* This is the usual case for each publish, so it must be fast. */
     if (own < share / 8)
         return share / 4 * quarters - own;
+    if (!subscription_has_consumers(b, sub))
+        return excess_u64(share / 4 * quarters, own);
 
     uint64_t reserve =
-        excess_u64(min_u64(RESERVE_BUDGETS * budget, b->messages_max / 4),
+        excess_u64(min_u64(RESERVE_BUDGETS * budget, b->memory.budget_bytes / 4),
                    excess_u64(used, budget));
-    if (q->session_order.count > 0 || q->counts.in_flight > 0 ||
-        leader_queue_has_demand(leader_queue_of(q)))
-        share = max_u64(share, reserve / BURST_DIVISOR);
+    share = max_u64(share, reserve / BURST_DIVISOR);
     if (q->waiting.count == 0)
         return max_u64(excess_u64(share / 4 * quarters, own), budget / BURST_DIVISOR);
     uint64_t left = excess_u64(share / 4 * quarters, own);

@@ -4,6 +4,7 @@
 #ifndef HF_BROKER_SUBSCRIPTION_BUDGET_H
 #define HF_BROKER_SUBSCRIPTION_BUDGET_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct broker;
@@ -13,10 +14,14 @@ struct subscription;
  * limit on all message memory. Returns 0, which means no budget, if resident_bytes is 0. */
 uint64_t subscription_budget_total(uint64_t resident_bytes, uint64_t messages_max);
 
+/* Returns true if the subscription's queue, which must exist, has a session, a message in flight or
+ * a recent receive request. */
+bool subscription_has_consumers(const struct broker *b, const struct subscription *sub);
+
 /* Returns how many more bytes of messages the subscription's dedicated queue may accept
  * before it has used the fraction quarters/4 of its share of the budget. Returns
- * UINT64_MAX if there is no budget or the topic has no archive. A queue without waiting
- * messages always gets a result above 0. */
+ * UINT64_MAX if there is no budget or the topic has no archive. A queue that has consumers and no
+ * waiting messages always gets a result above 0. */
 uint64_t subscription_budget_left(const struct broker *b,
                                   const struct subscription *sub,
                                   unsigned quarters);

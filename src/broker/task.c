@@ -215,8 +215,6 @@ is_over_budget(const struct broker *b, const struct queue *q)
 static unsigned
 check_capacity(const struct broker *b, const struct message *m, const struct queue *to)
 {
-    if (b->is_full)
-        return FAILURE_NO_DISK_SPACE;
     if (queue_is_fenced(to))
         return FAILURE_MOVING;
     bool is_full = to->counts.messages >= to->settings[SETTING_MAX_MESSAGES] ||
@@ -267,15 +265,13 @@ destination_of(const struct step *step, const struct message *m)
     return to;
 }
 
-/* Returns true if the paged-out message m fits into memory and into the queue `to`,
+/* Returns true if the paged-out message m fits into the queue `to`,
  * together with the messages that the step has already chosen. */
 static bool
 is_worth_paging_in(const struct step *step,
                    const struct message *m,
                    const struct queue *to)
 {
-    if (step->chosen_bytes >= pager_page_in_capacity(step->b))
-        return false;
     return to == m->queue || step->chosen_count == 0 ||
            (to->counts.messages + step->chosen_count <
                 to->settings[SETTING_MAX_MESSAGES] &&
@@ -295,10 +291,8 @@ choose_cb(void *ctx, struct message *m)
             step->error = check_capacity(step->b, m, to);
         if (step->error != 0 || step->chosen_count == step->max)
             return SCAN_STOP;
-        if (!scan_is_resident(m) && !is_worth_paging_in(step, m, to)) {
-            step->error = step->chosen_count == 0 ? FAILURE_NO_MEMORY : 0;
+        if (!scan_is_resident(m) && !is_worth_paging_in(step, m, to))
             return SCAN_STOP;
-        }
         bytes_put(&step->chosen, &m->id, sizeof m->id);
         step->chosen_count++;
         step->chosen_bytes += message_cost_bytes(m);
@@ -344,6 +338,8 @@ walk(struct step *step)
         task_runner->last = scan_max_id(range.queue, range.is_dead);
     range.after = &task_runner->seen;
     range.last = &task_runner->last;
+    range.may_page_in = true;
+    range.need = MEMORY_STORE;
     /* While a batch is pinned, the scan must not page messages in. A task pins the
      * batch only if it needs no paged-out message. */
     range.is_resident_only = b->batches.pins > 0;
@@ -644,7 +640,8 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         return FAILURE_MOVING;
     if (task_running(q, spec->kind) != NULL)
         return FAILURE_TASK_RUNNING;
-    if (b->is_full)
+    /* A redrive or move stores nothing new, and may be the only way to drain a full disk. */
+    if (b->is_full && task_is_replay(task.kind))
         return FAILURE_NO_DISK_SPACE;
     code = admin_job_admit(b, admin_job_task_tenant(b, q, spec->credential));
     if (code != 0)

@@ -9,7 +9,6 @@
 #include "broker/internal.h"
 #include "broker/operate.h"
 #include "broker/quota.h"
-#include "broker/storage_quota.h"
 #include "broker/task.h"
 #include "queue/record_check.h"
 
@@ -74,22 +73,15 @@ check_options(const struct subscription_options *options)
 static unsigned
 admit_bytes(const struct broker *b, uint64_t growth_bytes)
 {
-    struct tenant *t = operate_creator(b);
-    uint64_t used_bytes = b->state->subscriptions_bytes;
-    /* Subscriptions cannot be paged out, so they must leave most memory to messages. */
-    uint64_t max_bytes = min_u64(LIMIT_SUBSCRIPTIONS_BYTES, b->messages_max / 4);
     if (growth_bytes == 0)
         return 0;
     if (b->is_full)
         return FAILURE_NO_DISK_SPACE;
-    if (used_bytes + growth_bytes > max_bytes)
+    if (b->state->subscriptions_bytes + growth_bytes >
+        memory_pool_bytes(b, ACCOUNT_SUBSCRIPTIONS))
         return FAILURE_SUBSCRIPTIONS;
-    if (t == NULL)
-        return 0;
-    if (!storage_quota_has_share(b, t, ACCOUNT_SUBSCRIPTIONS, growth_bytes, used_bytes,
-                                 max_bytes))
-        return quota_reject(t, QUOTA_STORED_BYTES, 1);
-    return storage_quota_check(b, t, growth_bytes, false);
+    return memory_admit_objects(b, operate_creator(b), ACCOUNT_SUBSCRIPTIONS,
+                                growth_bytes);
 }
 
 /* Returns true if a new subscription must not involve q, because q is being moved
@@ -231,7 +223,7 @@ broker_bind(struct broker *b,
      * uses no queue. The limit on the memory of a tenant's subscriptions applies
      * instead. */
     if (creator != NULL && quota_get(&creator->quotas, QUOTA_QUEUES) != QUOTA_AUTO)
-        code = operate_admit_queues(b, 1);
+        code = quota_admit(creator, QUOTA_QUEUES, 1, 0);
     if (code != 0)
         return code;
     record.subscription.owner = slice_from_text(creator == NULL ? "" : creator->id);

@@ -294,9 +294,13 @@ admit_send(struct broker *b,
 {
     const struct topic *t = lq->queue->topic;
     uint64_t cost_bytes = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
-    uint64_t dedup_bytes = publish->dedup_size > 0 ? DEDUP_COST_BYTES : 0;
-    lq->admitted.memory_bytes += dedup_bytes;
-    b->admitted_bytes += cost_bytes + dedup_bytes;
+    struct memory_charge charge = publish_charge(publish, publish->dedup_size > 0);
+    if (t != NULL)
+        charge = fanout_charge(b, lq, publish, charge);
+    b->memory.pending.resident_bytes += charge.resident_bytes;
+    b->memory.pending.stored_bytes += charge.stored_bytes;
+    b->memory.pending.dedup_bytes += charge.dedup_bytes;
+    lq->admitted.memory_bytes += charge.dedup_bytes;
     if (t == NULL) {
         admit_message(lq, cost_bytes);
         return;
@@ -304,10 +308,8 @@ admit_send(struct broker *b,
     lq->admitted.disk_bytes += cost_bytes;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct queue *q = t->subscriptions[i]->queue;
-        if (q == NULL || !subscription_is_selected(t, i, lq->matches))
-            continue;
-        admit_message(leader_queue_of(q), cost_bytes);
-        b->admitted_bytes += MESSAGE_COST_BYTES; /* The copies share one body. */
+        if (q != NULL && subscription_is_selected(t, i, lq->matches))
+            admit_message(leader_queue_of(q), cost_bytes);
     }
 }
 
@@ -315,7 +317,7 @@ admit_send(struct broker *b,
 static void
 clear_admitted(const struct commit *x)
 {
-    x->b->admitted_bytes = 0;
+    x->b->memory.pending = (struct memory_charge){0};
     for (uint32_t i = 0; i < x->t->target_count; i++) {
         const struct topic *t = x->queues[i]->queue->topic;
         x->queues[i]->admitted = (struct admitted){0};

@@ -29,6 +29,8 @@ enum holdfast_code {
     HOLDFAST_TOO_MANY_SLOTS = 300,
     HOLDFAST_NO_SUCH_QUEUE = 600,
     HOLDFAST_TOO_LARGE = 605,
+    /* The access key has used its share of the server's memory. */
+    HOLDFAST_MEMORY_SHARE = 649,
     HOLDFAST_NOT_PERMITTED = 660, /* The access key lacks a permission. */
     /* The access key has exceeded a quota. Each code is named after its quota. For
      * example, HOLDFAST_QUOTA_QUEUES refers to max-queues. */

@@ -7,31 +7,35 @@
 
 #include <stdlib.h>
 
-#define DAY_MS                  (24 * HOUR_MS)
-#define NODE_LAG_MS             5000
-#define DISK_LOW_PERCENT        10
-#define FILLING_WARN_MS         DAY_MS
-#define FILLING_CRITICAL_MS     (2 * HOUR_MS)
-#define CERTIFICATE_CRITICAL_MS (3 * DAY_MS)
-#define NEARLY_FULL_PERCENT     80
-#define FULL_PERCENT            98
+#define DAY_MS                     (24 * HOUR_MS)
+#define NODE_LAG_MS                5000
+#define DISK_LOW_PERCENT           10
+#define FILLING_WARN_MS            DAY_MS
+#define FILLING_CRITICAL_MS        (2 * HOUR_MS)
+#define CERTIFICATE_CRITICAL_MS    (3 * DAY_MS)
+#define NEARLY_FULL_PERCENT        80
+#define FULL_PERCENT               98
+/* A single tenant is rejected at 78% of the memory for messages, and only the reserve is left from
+ * 88% (broker/memory.h). */
+#define MEMORY_NEARLY_FULL_PERCENT 75
+#define MEMORY_FULL_PERCENT        88
 /* The threshold for a queue's resident messages is above NEARLY_FULL_PERCENT. On a node
  * with little memory, they can reach 80% of their limit before the leader starts to
  * page them out. */
-#define RESIDENT_FULL_PERCENT   90
+#define RESIDENT_FULL_PERCENT      90
 /* A message that has waited for less than this time is never a problem. */
-#define WAIT_MS                 MINUTE_MS
-#define BACKLOG_MS              (5 * MINUTE_MS)
-#define GROWTH_MESSAGES         10
+#define WAIT_MS                    MINUTE_MS
+#define BACKLOG_MS                 (5 * MINUTE_MS)
+#define GROWTH_MESSAGES            10
 /* Failed deliveries become a problem if no message is acknowledged within this time.
  * With Prometheus's usual scrape and evaluation intervals of 15 seconds, the alert then
  * fires within a minute of the failures. */
-#define FAILING_MS              15000
-#define MANY_DEAD_LETTERS       20
+#define FAILING_MS                 15000
+#define MANY_DEAD_LETTERS          20
 /* A move or import becomes a problem if it does not advance for this long. */
-#define STALLED_MS              (5 * MINUTE_MS)
+#define STALLED_MS                 (5 * MINUTE_MS)
 /* A past event counts as a problem for this long. */
-#define RECENT_MS               HOUR_MS
+#define RECENT_MS                  HOUR_MS
 
 static enum severity
 warn_if(bool condition)
@@ -138,8 +142,8 @@ problems_check_node(struct problems *p,
         skew_severity(h[HEALTH_CLOCK_AHEAD_MS] + h[HEALTH_CLOCK_BEHIND_MS]), now_ms);
     set(p, PROBLEM_MEMORY,
         critical_if(h[HEALTH_MEMORY_PRESSURE] != 0 ||
-                        h[HEALTH_MEMORY_PERCENT] >= FULL_PERCENT,
-                    warn_if(h[HEALTH_MEMORY_PERCENT] >= NEARLY_FULL_PERCENT)),
+                        h[HEALTH_MEMORY_PERCENT] >= MEMORY_FULL_PERCENT,
+                    warn_if(h[HEALTH_MEMORY_PERCENT] >= MEMORY_NEARLY_FULL_PERCENT)),
         now_ms);
     set(p, PROBLEM_QUOTA,
         warn_if(h[HEALTH_QUOTA_CODE] >= FAILURE_QUOTA_FIRST &&

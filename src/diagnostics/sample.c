@@ -3,8 +3,8 @@
 #include "diagnostics/sample.h"
 
 #include "broker/dead_letters.h"
+#include "broker/memory.h"
 #include "broker/paging.h"
-#include "broker/publish.h"
 #include "diagnostics/subscriptions.h"
 #include "queue/backlog.h"
 #include "queue/dedup.h"
@@ -56,7 +56,7 @@ read_backlog(struct queue_sample *f, const struct broker *b, const struct queue 
      * instead. */
     if (!q->is_dedicated)
         f->resident_percent =
-            100 * queue_resident_bytes(q) / publish_resident_max(b, q);
+            100 * memory_queue_used_bytes(q) / memory_queue_max_bytes(b, q);
     f->disk_bytes =
         q->topic != NULL ? topic_archive_bytes(q->topic) : q->counts.segment_bytes;
 }

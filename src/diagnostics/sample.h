@@ -24,7 +24,7 @@ struct queue_sample {
     uint64_t messages_percent; /* The percentage of max-messages in use. */
     uint64_t memory_percent;   /* The percentage of max-messages-memory in use. */
     /* The size of the queue's resident messages, as a percentage of their limit
-     * (publish_resident_max()). */
+     * (memory_queue_max_bytes()). */
     uint64_t resident_percent;
     /* The size of the queue's backlog segments, or of a topic's archive. */
     uint64_t disk_bytes;

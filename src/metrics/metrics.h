@@ -129,7 +129,7 @@ struct metrics {
     } backlog;
     struct net_counts net;
     struct memory memory;
-    uint64_t stored_bytes; /* The part of memory.messages_bytes that is in use. */
+    uint64_t admitted_bytes; /* The part of memory.messages_bytes that is in use. */
     bool has_memory_pressure;
     struct commit_watch watch;
     struct rlog_members members;

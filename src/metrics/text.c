@@ -370,12 +370,12 @@ put_memory(struct prom *p, const struct metrics *m)
 {
     prom_single(p, "holdfast_memory_limit_bytes", PROM_GAUGE,
                 "Memory that this process may use.", m->memory.limit_bytes);
-    prom_single(
-        p, "holdfast_memory_messages_bytes", PROM_GAUGE,
-        "Memory that the resident messages and deduplication ids of all queues use.",
-        m->stored_bytes);
+    prom_single(p, "holdfast_memory_messages_bytes", PROM_GAUGE,
+                "Memory that is admitted for all queues, their resident messages and "
+                "their other contents.",
+                m->admitted_bytes);
     prom_single(p, "holdfast_memory_messages_limit_bytes", PROM_GAUGE,
-                "Memory that the messages of all queues may use.",
+                "The memory budget for all queues and their contents.",
                 m->memory.messages_bytes);
     prom_single(
         p, "holdfast_memory_pressure", PROM_GAUGE,

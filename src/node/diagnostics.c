@@ -71,7 +71,7 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     const struct rlog *rlog = replica_rlog(n->replica);
     const struct store_report *archive =
         &storage_status(n->replica, STORE_ARCHIVE)->report;
-    uint64_t stored_bytes = state_stored_bytes(s);
+    uint64_t admitted_bytes = account_admitted_bytes(&s->accounts.sum);
     int64_t cluster_end_s = cluster_certificate_expires_s(n->cluster);
     struct disk_status disk;
     disk_get_status(n->disk, &disk);
@@ -84,9 +84,9 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_SYNC_US] = latest_sync_us(&n->diagnostics, &disk.syncs);
     health[HEALTH_MEMORY_BYTES] = n->memory.limit_bytes;
     health[HEALTH_MEMORY_PRESSURE] = n->has_memory_pressure;
-    health[HEALTH_MEMORY_PERCENT] = n->memory.messages_bytes == 0
-                                        ? 0
-                                        : 100 * stored_bytes / n->memory.messages_bytes;
+    health[HEALTH_MEMORY_PERCENT] =
+        n->memory.messages_bytes == 0 ? 0
+                                      : 100 * admitted_bytes / n->memory.messages_bytes;
     health[HEALTH_CLIENT_CERTIFICATE_MS] = 1000 * net_certificate_expires_secs(n->net);
     health[HEALTH_CLUSTER_CERTIFICATE_MS] =
         cluster_end_s > 0 ? 1000 * (uint64_t)cluster_end_s : 0;

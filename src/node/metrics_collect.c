@@ -3,8 +3,8 @@
 #include "metrics/metrics.h"
 
 #include "base/mem.h"
+#include "broker/memory.h"
 #include "broker/paging.h"
-#include "broker/publish.h"
 #include "node/bootstrap.h"
 #include "node/members.h"
 #include "node/node.h"
@@ -111,7 +111,11 @@ collect_queue(const struct broker *b,
     to->max_messages = q->settings[SETTING_MAX_MESSAGES];
     to->max_bytes = q->settings[SETTING_MAX_MESSAGES_MEMORY];
     to->resident_bytes = queue_resident_bytes(q);
-    to->max_resident_bytes = publish_resident_max(b, q);
+    /* The memory that is set aside for the messages' histories lowers the limit. */
+    to->max_resident_bytes =
+        max_u64(excess_u64(memory_queue_max_bytes(b, q) + to->resident_bytes,
+                           memory_queue_used_bytes(q)),
+                1);
     to->segments = q->segments.count;
     to->unreadable_messages = broker_queue_paging(q).unreadable_messages;
     to->connections[0][ROLE_PUBLISHER] = live.columns[STATS_PUBLISHERS];
@@ -263,7 +267,7 @@ metrics_collect(struct node *n)
     net_get_counts(n->net, &m->net);
     m->net.auth_failures_total[AUTH_WEBSOCKET] += auth_failure_count(n->auth);
     m->memory = n->memory;
-    m->stored_bytes = state_stored_bytes(s);
+    m->admitted_bytes = account_admitted_bytes(&s->accounts.sum);
     m->has_memory_pressure = n->has_memory_pressure;
     m->watch = n->watch;
     rlog_get_members(replica_rlog(n->replica), &m->members);

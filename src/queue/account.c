@@ -61,11 +61,18 @@ look_up(const struct accounts *all, uint64_t id)
     return node == NULL ? NULL : CONTAINER_OF(node, struct account, in_by_id);
 }
 
+static bool
+is_empty(const struct account *a)
+{
+    static const uint64_t zeros[ACCOUNT_COUNTERS];
+    return memcmp(a->bytes, zeros, sizeof zeros) == 0;
+}
+
 struct account *
 account_load(struct accounts *all, uint64_t id)
 {
     struct account **slot = &all->cache[account_cache_slot(id)];
-    if (*slot != NULL && account_stored_bytes(*slot) == 0)
+    if (*slot != NULL && is_empty(*slot))
         account_free(all, *slot);
     struct account *a = look_up(all, id);
     if (a == NULL) {
@@ -210,6 +217,8 @@ recount_messages(struct accounts *all, const struct tree *ids)
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
         account_add(all, m->fields.account, ACCOUNT_MESSAGES,
                     message_cost_bytes(m) - message_shared_bytes(m));
+        account_add(all, m->fields.account, ACCOUNT_HEADROOM,
+                    message_headroom_bytes(m));
         if (!m->queue->is_dedicated)
             account_add(all, m->fields.account, ACCOUNT_COPIES,
                         message_shared_bytes(m));
@@ -221,6 +230,11 @@ recount_queue(struct accounts *all, const struct queue *q)
 {
     recount_messages(all, &q->messages);
     recount_messages(all, &q->dead);
+    account_add(all, q->tenant->account, ACCOUNT_QUEUES, QUEUE_COST_BYTES);
+    account_add(all, q->tenant->account, ACCOUNT_SEGMENTS,
+                q->segments.count * SEGMENT_COST_BYTES);
+    account_add(all, q->tenant->account, ACCOUNT_SESSIONS,
+                q->counts.saved_sessions * SESSION_COST_BYTES);
     if (q->metadata != NULL)
         account_add(all, q->tenant->account, ACCOUNT_METADATA, q->metadata->size);
     for (struct tree_node *n = tree_first(&q->dedup_order); n != NULL; n = tree_next(n))
@@ -271,12 +285,13 @@ accounts_find_fault(const struct state *s)
         backlog_bytes += a->bytes[ACCOUNT_BACKLOG];
         archive_bytes += a->bytes[ACCOUNT_ARCHIVE];
         left->bytes[ACCOUNT_SHARED] = a->bytes[ACCOUNT_SHARED];
-        if (memcmp(left->bytes, a->bytes, sizeof a->bytes) != 0)
+        if (memcmp(left->bytes, a->bytes,
+                   ACCOUNT_REPLICATED_COUNTERS * sizeof *a->bytes) != 0)
             fault = "an account does not match the objects that are charged to it";
         memset(left->bytes, 0, sizeof left->bytes);
     }
     LIST_FOREACH (node, &difference.all)
-        if (account_stored_bytes(CONTAINER_OF(node, struct account, in_all)) != 0)
+        if (!is_empty(CONTAINER_OF(node, struct account, in_all)))
             fault = "an object is charged to an account that does not exist";
     if (shared_bytes != s->shared_bytes || backlog_bytes != s->backlog_bytes ||
         archive_bytes != 0)

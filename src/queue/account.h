@@ -2,9 +2,13 @@
  * counters of one tenant.
  *
  * Every message, deduplication id and producer carries the id of its publisher's account, and
- * keeps it wherever it is copied or moved. Every segment of a backlog or archive has a table
+ * keeps it wherever it is copied or moved. The exception is a message that a subscription reads from
+ * an archive, which belongs to the tenant of the subscription's queue. Every segment of a backlog or archive has a table
  * with the bytes that each account has appended to it. The accounts are the sums of those
  * objects, so they need no log records of their own and are exact after a restart or failover.
+ *
+ * The accounts are also the input of the memory admission (broker/memory.h). For that purpose they
+ * count overheads that no quota includes, and some objects that only the leader has.
  *
  * A deleted queue counts until it is freed, which is when its deletion has committed and no
  * snapshot in progress needs it. Account 0 belongs to no tenant.
@@ -41,8 +45,24 @@ enum account_counter {
     ACCOUNT_ARCHIVE,
     ACCOUNT_METADATA,      /* The tags and stored attributes of the tenant's queues. */
     ACCOUNT_SUBSCRIPTIONS, /* The subscriptions with their filters. */
+    /* The bytes by which the histories of the resident messages can still grow. */
+    ACCOUNT_HEADROOM,
+    ACCOUNT_QUEUES,   /* The tenant's queues and topics without their contents. */
+    ACCOUNT_SEGMENTS, /* The manifest entries for the backlogs of the tenant's queues. */
+    ACCOUNT_SESSIONS, /* The saved sessions of the tenant's queues. */
+    /* The remaining counters belong to the broker, and are 0 on a follower. */
+    ACCOUNT_SELECTORS,
+    ACCOUNT_GROUPS,  /* The message groups and exclusions of selective consumers. */
+    ACCOUNT_BROWSED, /* The unsent deliveries to browsers. */
     ACCOUNT_COUNTERS
 };
+
+#define ACCOUNT_REPLICATED_COUNTERS ACCOUNT_SELECTORS
+
+/* The memory that is charged for each object, including the leader's state for it. */
+#define QUEUE_COST_BYTES   (12u << 10)
+#define SEGMENT_COST_BYTES 768u
+#define SESSION_COST_BYTES 768u
 
 struct account {
     uint64_t id;
@@ -58,6 +78,7 @@ struct accounts {
     struct list all;
     /* The recently changed accounts, so that a message needs no hash lookup. */
     struct account *cache[ACCOUNT_CACHE_SLOTS];
+    struct account sum; /* The sums over all accounts. Only `bytes` is used. */
 };
 
 /* The bytes that each account has in one segment file, ordered by account id. A null pointer is
@@ -109,6 +130,7 @@ account_add(struct accounts *all,
     if (a == NULL || a->id != id)
         a = account_load(all, id);
     a->bytes[counter] += bytes;
+    all->sum.bytes[counter] += bytes;
 }
 
 /* Returns the account with this id, or a static account without bytes if there is none.
@@ -123,6 +145,16 @@ account_memory_bytes(const struct account *a)
            a->bytes[ACCOUNT_DEDUPS] + a->bytes[ACCOUNT_PRODUCERS] +
            a->bytes[ACCOUNT_WINDOWS] + a->bytes[ACCOUNT_METADATA] +
            a->bytes[ACCOUNT_SUBSCRIPTIONS];
+}
+
+/* Returns the account's part of the memory that the leader has admitted (broker/memory.h). Only an
+ * admission increases the sum of this value over all accounts. */
+static inline uint64_t
+account_admitted_bytes(const struct account *a)
+{
+    return account_memory_bytes(a) - a->bytes[ACCOUNT_PRODUCERS] +
+           a->bytes[ACCOUNT_HEADROOM] + a->bytes[ACCOUNT_QUEUES] +
+           a->bytes[ACCOUNT_SEGMENTS];
 }
 
 /* Returns the number of bytes by which the account would grow if its copies of topic messages were

@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "queue/backlog_internal.h"
 #include "queue/keys.h"
+#include "queue/tenant.h"
 #include "queue/waiting.h"
 
 #include <string.h>
@@ -106,6 +107,8 @@ backlog_fini(struct queue *q)
         tree_remove(&q->segments, node);
         charges_apply(q->accounts, segment_of(node)->charges, ACCOUNT_BACKLOG,
                       UINT64_MAX);
+        account_add(q->accounts, q->tenant->account, ACCOUNT_SEGMENTS,
+                    -(uint64_t)SEGMENT_COST_BYTES);
         backlog_segment_put(segment_of(node));
     }
 }
@@ -166,6 +169,8 @@ backlog_swap(struct state *s,
         s->backlog_bytes += now->size_bytes;
         charges_apply(&s->accounts, now->charges, ACCOUNT_BACKLOG, 1);
     }
+    account_add(&s->accounts, q->tenant->account, ACCOUNT_SEGMENTS,
+                (uint64_t)((now != NULL) - (old != NULL)) * SEGMENT_COST_BYTES);
     const struct backlog_segment *changed = now != NULL ? now : old;
     if (changed != NULL && changed->stream.key_size > 0)
         keys_segment_changed(q, backlog_stream_key(&changed->stream));

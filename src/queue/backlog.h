@@ -78,6 +78,9 @@ struct backlog_leader_fields {
     /* For a segment of a single message key: the bytes of that key's messages that the
      * leader tries to keep in memory ahead of the consumers (broker/page_in.c). */
     uint32_t window_bytes;
+    /* The memory that the first remaining message needs, if the last page-in for consumers was not
+     * allowed that much. Otherwise 0. */
+    uint32_t refused_bytes;
     /* The size that the segment had when the leader last searched it for expired
      * messages, or 0. That search computed min_retained_ms and min_ttl_end_ms below.
      * While the size is unchanged, the leader uses them instead of the less exact
@@ -293,11 +296,18 @@ struct page_in_builder {
     struct bytes messages;
     uint32_t count;        /* The number of messages that the record takes. */
     uint64_t memory_bytes; /* The memory that those messages will use. */
+    /* The admitted memory (broker/memory.h) that remains for further messages. */
+    uint64_t allowed_bytes;
+    /* The memory that the last wanted message needs if it exceeded allowed_bytes, or else 0. */
+    uint64_t refused_bytes;
 };
 
-/* Starts an empty PAGE_IN record for the segment g. Add messages with page_in_add().
- * The caller frees builder->messages. */
-void page_in_begin(struct page_in_builder *builder, const struct backlog_segment *g);
+/* Starts an empty PAGE_IN record for the segment g. Add messages with page_in_add(). The sum of
+ * their message_max_cost_bytes() may not exceed allowed_bytes, which the caller gets from the
+ * memory admission. The caller frees builder->messages. */
+void page_in_begin(struct page_in_builder *builder,
+                   const struct backlog_segment *g,
+                   uint64_t allowed_bytes);
 
 /* Passes a stored message that was read from the segment to the builder. Messages must
  * be passed in file order, starting anywhere. If is_wanted is true and the message has
@@ -306,7 +316,7 @@ void page_in_begin(struct page_in_builder *builder, const struct backlog_segment
  *
  * If the message after the last wanted one was read, pass it too, so that the new front
  * has its exact sort key. Returns false if the message is wanted but the record is
- * full. The message then stays in the segment. */
+ * full or the allowed memory is used up. The message then stays in the segment. */
 bool page_in_add(struct page_in_builder *builder,
                  const struct backlog_segment *g,
                  const struct stored_message *stored,

@@ -570,9 +570,12 @@ backlog_mismatch(const struct queue *q, const struct record *record)
 /* --- Building a PAGE_IN record --- */
 
 void
-page_in_begin(struct page_in_builder *builder, const struct backlog_segment *g)
+page_in_begin(struct page_in_builder *builder,
+              const struct backlog_segment *g,
+              uint64_t allowed_bytes)
 {
-    *builder = (struct page_in_builder){.page = {.segment = g->id, .front = g->front}};
+    *builder = (struct page_in_builder){.page = {.segment = g->id, .front = g->front},
+                                        .allowed_bytes = allowed_bytes};
 }
 
 bool
@@ -586,8 +589,15 @@ page_in_add(struct page_in_builder *builder,
     bool is_there = backlog_has_message(g, stored->number);
     bool fits = builder->count < BACKLOG_PAGE_MESSAGES &&
                 builder->messages.size + stored->encoded.size <= BACKLOG_PAGE_BYTES;
+    uint64_t max_bytes =
+        message_max_cost_bytes(message_fields_blob_bytes(&m->fields), true);
     bool is_taken = is_there && is_wanted && fits;
+    if (is_taken && max_bytes > builder->allowed_bytes) {
+        builder->refused_bytes = max_bytes;
+        is_taken = false;
+    }
     if (is_taken) {
+        builder->allowed_bytes -= max_bytes;
         bytes_put_slice(&builder->messages, stored->encoded);
         builder->page.messages =
             slice_of(builder->messages.data, builder->messages.size);

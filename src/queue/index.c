@@ -77,6 +77,8 @@ add_counts(struct queue *q, const struct message *m, uint64_t sign)
     q->counts.shared_bytes += shared_bytes;
     *q->all_bytes += bytes - shared_bytes;
     account_add(q->accounts, m->fields.account, ACCOUNT_MESSAGES, bytes - shared_bytes);
+    account_add(q->accounts, m->fields.account, ACCOUNT_HEADROOM,
+                sign * message_headroom_bytes(m));
     if (shared_bytes != 0 && !q->is_dedicated)
         account_add(q->accounts, m->fields.account, ACCOUNT_COPIES, shared_bytes);
 }
@@ -296,13 +298,25 @@ has_same_ids(const struct session *x, const struct session_fields *fields)
            uuid_compare(&x->prev_id, &fields->prev_id) == 0;
 }
 
+/* Adds a saved session to the counters if sign is 1, and subtracts it if sign is UINT64_MAX. */
+static void
+count_saved(const struct session *x, uint64_t sign)
+{
+    struct queue *q = x->queue;
+    if (!x->is_saved)
+        return;
+    q->counts.saved_sessions += sign;
+    account_add(q->accounts, q->tenant->account, ACCOUNT_SESSIONS,
+                sign * SESSION_COST_BYTES);
+}
+
 void
 session_set_fields(struct session *x, const struct session_fields *fields)
 {
     bool is_same = has_same_ids(x, fields);
     if (!is_same)
         unlink_ids(x);
-    x->queue->counts.saved_sessions -= x->is_saved;
+    count_saved(x, UINT64_MAX);
     x->id = fields->id;
     x->prev_id = fields->prev_id;
     x->saved_ms = fields->saved_ms;
@@ -311,7 +325,7 @@ session_set_fields(struct session *x, const struct session_fields *fields)
     x->has_prev = fields->has_prev;
     x->is_saved = fields->is_saved;
     x->has_received = fields->has_received;
-    x->queue->counts.saved_sessions += x->is_saved;
+    count_saved(x, 1);
     if (!is_same)
         link_ids(x);
 }
@@ -320,7 +334,7 @@ void
 index_add_session(struct session *x)
 {
     tree_insert(&x->queue->session_order, &x->in_session_order);
-    x->queue->counts.saved_sessions += x->is_saved;
+    count_saved(x, 1);
     link_ids(x);
 }
 
@@ -329,7 +343,7 @@ index_remove_session(struct session *x)
 {
     assert(x->unacked_count == 0 && list_is_empty(&x->unacked));
     tree_remove(&x->queue->session_order, &x->in_session_order);
-    x->queue->counts.saved_sessions -= x->is_saved;
+    count_saved(x, UINT64_MAX);
     unlink_ids(x);
 }
 
@@ -480,6 +494,8 @@ free_messages(struct state *s, struct tree *ids)
                         -(uint64_t)message_shared_bytes(m));
         account_add(&s->accounts, m->fields.account, ACCOUNT_MESSAGES,
                     message_shared_bytes(m) - message_cost_bytes(m));
+        account_add(&s->accounts, m->fields.account, ACCOUNT_HEADROOM,
+                    -message_headroom_bytes(m));
         m->state = MESSAGE_NONE;
         message_free(s, m);
     }
@@ -491,6 +507,7 @@ free_sessions(struct queue *q)
     struct tree_node *n;
     while ((n = tree_first(&q->session_order)) != NULL) {
         tree_remove(&q->session_order, n);
+        count_saved(CONTAINER_OF(n, struct session, in_session_order), UINT64_MAX);
         mem_free(CONTAINER_OF(n, struct session, in_session_order));
     }
 }
@@ -517,6 +534,9 @@ queue_unpin(struct state *s, struct queue *q)
     map_fini(&q->by_prev);
     stats_history_free(q->stats);
     stats_history_free(q->usage);
+    if (q->tenant != NULL) /* A queue from a corrupt snapshot may have none. */
+        account_add(&s->accounts, q->tenant->account, ACCOUNT_QUEUES,
+                    -(uint64_t)QUEUE_COST_BYTES);
     tenant_put(s, q->tenant);
     mem_free(q);
 }

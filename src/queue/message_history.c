@@ -19,6 +19,11 @@
 #define ENCODED_HEADER_BYTES 5u
 #define ENCODED_EVENT_BYTES  17u
 
+_Static_assert(MESSAGE_HISTORY_MAX_BYTES == BASE_COST_BYTES +
+                                                MSG_HISTORY_MAX * EVENT_COST_BYTES +
+                                                LIMIT_REASON_BYTES,
+               "the memory admission relies on the largest size of a history");
+
 static const struct {
     const char *name;
     const char *reason;

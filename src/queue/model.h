@@ -363,6 +363,24 @@ message_cost_bytes(const struct message *m)
     return (uint64_t)m->body->size + m->history_bytes + MESSAGE_COST_BYTES;
 }
 
+/* The most memory that the history of a message can use (queue/message_history.h). */
+#define MESSAGE_HISTORY_MAX_BYTES 816
+
+/* Returns by how many bytes the history of a resident message can still grow. */
+static inline uint64_t
+message_headroom_bytes(const struct message *m)
+{
+    return m->fields.durability == 0 ? 0 : MESSAGE_HISTORY_MAX_BYTES - m->history_bytes;
+}
+
+/* Returns the most memory that a resident message with a blob of blob_bytes can ever use. */
+static inline uint64_t
+message_max_cost_bytes(uint64_t blob_bytes, bool is_durable)
+{
+    return blob_bytes + MESSAGE_COST_BYTES +
+           (is_durable ? MESSAGE_HISTORY_MAX_BYTES : 0);
+}
+
 /* Returns how many of the message's bytes are shared with its copies in other
  * subscriptions (queue/shared.h). Returns 0 unless it is a topic message. */
 static inline uint64_t

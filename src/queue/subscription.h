@@ -142,8 +142,9 @@ void subscription_seek(struct state *s,
 /* Deletes a subscription. Its queue remains. */
 void subscription_delete(struct state *s, struct subscription *sub);
 /* Applies a FEED record, which adds messages from the topic's archive to a subscription's
- * queue and advances the archive cursor of the subscription or replay. Calls waits_cb, which
- * may be NULL, for each added message. */
+ * queue and advances the archive cursor of the subscription or replay. These copies share no
+ * memory, and the publisher has not caused them, so they are charged to the queue's tenant. Calls
+ * waits_cb, which may be NULL, for each added message. */
 void subscription_feed(struct state *s,
                        const struct record *record,
                        uint64_t now_ms,

@@ -10,6 +10,7 @@
 #include "queue/dedup.h"
 #include "queue/shared.h"
 #include "queue/task.h"
+#include "queue/tenant.h"
 #include "queue/topic.h"
 
 #include <assert.h>
@@ -179,6 +180,7 @@ subscription_feed(struct state *s,
             message_remove(s, dead);
         }
         copy.order = order;
+        copy.fields.account = q->tenant->account;
         copy.fields.is_replayed = !uuid_is_zero(&feed->task);
         struct blob *blob = message_blob_new(&copy, false);
         struct message *m = copy.fields.is_replayed

@@ -116,8 +116,9 @@ tenant_adopt(struct state *s, struct queue *q, struct slice owner)
 {
     assert(q->tenant == NULL);
     q->tenant = owner.size > 0 ? tenant_acquire(s, owner) : tenant_new(s);
-    if (owner.size > 0)
-        return;
-    q->tenant->queue = q->number;
-    q->tenant->account = account_id_of_queue(q->number);
+    if (owner.size == 0) {
+        q->tenant->queue = q->number;
+        q->tenant->account = account_id_of_queue(q->number);
+    }
+    account_add(&s->accounts, q->tenant->account, ACCOUNT_QUEUES, QUEUE_COST_BYTES);
 }

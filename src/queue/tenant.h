@@ -55,10 +55,8 @@ struct tenant {
     uint64_t publish_filter_pace_ns;
     uint64_t archive_filter_pace_ns;
     uint64_t search_pace_ns;
-    /* A token bucket that limits the work of the tenant's AMQP queue browsers (broker/browser.h),
-     * and the size of the deliveries to those browsers that have not yet been sent. */
+    /* A token bucket that limits the work of the tenant's AMQP queue browsers (broker/browser.h). */
     uint64_t browse_pace_ns;
-    uint64_t browsed_bytes;
     /* The requests that this node has rejected because of each quota (broker/quota.h). */
     uint64_t rejected[QUOTA_COUNT];
     /* The values of `rejected` when the node last logged them. */
@@ -104,7 +102,7 @@ void tenants_init(struct state *s);
 /* Frees the tenants in s, after its queues and access keys have been freed. */
 void tenants_fini(struct state *s);
 
-/* Sets the tenant of a new queue. `owner` is a tenant id, or is empty if the queue has no owner. */
+/* Sets the tenant of a new queue, and charges the queue to it. `owner` is a tenant id, or is empty if the queue has no owner. */
 void tenant_adopt(struct state *s, struct queue *q, struct slice owner);
 
 #endif

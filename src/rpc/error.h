@@ -148,8 +148,8 @@ enum failure_kind {
     X(FAILURE_INTERNAL, 500, SERVER, "Internal error.")                                \
     X(FAILURE_NO_MEMORY, 501, SERVER, "Out of memory.")                                \
     X(FAILURE_NO_DISK_SPACE, 502, SERVER,                                              \
-      "The cluster is out of disk space, or this queue or topic has used its share "   \
-      "of it. Retry after its messages were consumed or an operator has freed space.")                                                                    \
+      "The cluster is out of disk space, or this queue, topic or access key has used " \
+      "its share of it. Retry after its messages were consumed or an operator has freed space.")                                                                    \
     X(FAILURE_LOGINS, 503, SERVER, "Too many logins are pending. Reconnect later.")    \
     X(FAILURE_UNKNOWN, 504, SERVER, "Unknown failure.")                                \
     X(FAILURE_NOT_SAVED, 505, SERVER,                                                  \
@@ -247,9 +247,12 @@ enum failure_kind {
       "Recent messages caused too much work for subscription filters. Publish more "   \
       "slowly, or simplify the filters.") \
     X(FAILURE_SELECTORS, 648, FULL, \
-      "The long selectors of all consumers have reached their memory limit. Close some of " \
-      "those consumers, or use a selector of at most 256 bytes.")                                              \
+      "The long selectors of this access key have used their share of the memory. Close some " \
+      "of its consumers, or use a selector of at most 256 bytes.")                                              \
     /* The audit log and notifications */                                              \
+    X(FAILURE_MEMORY_SHARE, 649, FULL, \
+      "This access key has used its share of the node's memory. Acknowledge the messages " \
+      "that are in flight, or consume or purge messages, and try again.") \
     X(FAILURE_EVENT_QUERY, 650, REQUEST,                                               \
       "Invalid after, count, name, from_ms, to_ms or subscribe.")                      \
     X(FAILURE_LISTENERS, 651, FULL,                                                    \

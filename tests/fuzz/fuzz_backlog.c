@@ -61,7 +61,7 @@ page_in(struct state *s, struct queue *q, struct slice file, uint8_t selection)
     struct record record = {.type = RECORD_PAGE_IN, .queue = q->number};
     struct page_in_builder builder;
     struct stored_message stored;
-    page_in_begin(&builder, g);
+    page_in_begin(&builder, g, UINT64_MAX);
     for (uint64_t min_order = 0; stored_message_next(&file, g->id, &stored) == ST_OK &&
                                  stored.message.order >= min_order;
          min_order = stored.message.order + 1) {

@@ -182,6 +182,11 @@ enum broken {
     BROKEN_SHARED_LOSS,
     BROKEN_NODE_LOSS,
 
+    /* The mutants of tests/sim/checker_memory.c. */
+    BROKEN_ADMIT_STORE,
+    BROKEN_ADMIT_PROGRESS,
+    BROKEN_ADMIT_CATCH_UP,
+
     /* The mutants of tests/sim/client_move.c. */
     BROKEN_FENCE_SEND,
     BROKEN_FENCE_TIMERS,

@@ -158,7 +158,7 @@ reported_admin_removal(struct sim *s,
     if (code == FAILURE_NO_MESSAGE && is_certainly_there(s, m, conn, op, 1))
         sim_violation(s, "fresh-reads: m%llu (d%u) is there and was not found",
                       key_of(m), m->fields.durability);
-    if (code != FAILURE_NO_MESSAGE &&
+    if (code != FAILURE_NO_MESSAGE && !sim_lacked_memory(s, code) &&
         !(code == FAILURE_MOVE && is_move && m->fields.durability == 0))
         sim_violation(s, "m%llu (d%u): delmsg or movetodlq refused with %u", key_of(m),
                       m->fields.durability, code);
@@ -314,6 +314,11 @@ reported_publish(struct checker *k,
         return;
     if (reply->code == FAILURE_NO_DISK_SPACE) {
         reported_disk_full(s, op->message);
+        return;
+    }
+    if (sim_lacked_memory(s, reply->code) &&
+        !(op->message->has_id && op->message->publish_requests == 1)) {
+        op->message->is_refused = true;
         return;
     }
     if (reply->code != 0)

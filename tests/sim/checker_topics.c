@@ -169,13 +169,12 @@ topics_check_state(struct sim *s, const struct sim_node *n)
                           copies[number]);
 }
 
-/* A redrive of a limited number of messages does not wait for disk space. It fails if the
- * disks become full while it waits for a page-in. */
+/* A redrive of a limited number of messages does not wait for memory. */
 static bool
-has_met_full_disk(const struct sim *s, const struct queue_task *task)
+has_met_full_memory(const struct sim *s, const struct queue_task *task)
 {
     return task->state == TASK_FAILED && task->max != 0 &&
-           task->failure == FAILURE_NO_DISK_SPACE && s->counts.faults[FAULT_FULL] > 0;
+           task->failure == FAILURE_NO_MEMORY && s->memory_short_us != 0;
 }
 
 void
@@ -192,7 +191,8 @@ topics_finish(struct sim *s, const struct state *state)
                           "topic-key-order: in the end %s has %" PRIu64
                           " messages, and is %" PRIu64 " behind",
                           q->name, q->counts.messages, subscription_lag(sub));
-        if (task != NULL && task->state != TASK_FINISHED && !has_met_full_disk(s, task))
+        if (task != NULL && task->state != TASK_FINISHED &&
+            !has_met_full_memory(s, task))
             sim_violation(s, "topic-no-gap: the task of %s has not finished", q->name);
         for (uint64_t i = 1; role != NEWS_LATE && i <= NEWS_KEYS; i++) {
             check_no_gap(s, role, false, s->news->confirmed + i);

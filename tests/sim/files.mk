@@ -13,6 +13,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker_selective.c \
 	tests/sim/checker_sessions.c \
 	tests/sim/checker_links.c \
+	tests/sim/checker_memory.c \
 	tests/sim/checker_order.c \
 	tests/sim/checker_pull.c \
 	tests/sim/checker_tasks.c \
@@ -101,6 +102,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=publish_one \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \
+	-Wl,--wrap=memory_admit,--wrap=memory_available \
 	-Wl,--wrap=archive_evict,--wrap=import_reserve_orders \
 	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=temporary_check,--wrap=settle_message,--wrap=publish_handle,--wrap=msg_history_set_text \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready

@@ -429,6 +429,16 @@ static const struct mutant mutants[] = {
     {.name = "no-key-rule",
      .what = "a key segment holds no resident messages back",
      .broken = BROKEN_KEY_RULE},
+    /* The mutants of the memory admission. */
+    {.name = "unadmitted-publish",
+     .what = "messages are stored although memory is exhausted",
+     .broken = BROKEN_ADMIT_STORE},
+    {.name = "unbounded-reserve",
+     .what = "a starved queue can always page in more messages",
+     .broken = BROKEN_ADMIT_PROGRESS},
+    {.name = "unadmitted-catch-up",
+     .what = "subscriptions read the archive although memory is exhausted",
+     .broken = BROKEN_ADMIT_CATCH_UP},
     /* The mutants of transparent failover. */
     {.name = "no-logged-reply",
      .what = "replies are not logged",

@@ -426,6 +426,7 @@ static void
 after_iteration(struct sim *s, struct sim_node *n)
 {
     n->iterations++;
+    sim_check_memory(s, n);
     if (n->iterations % 256 == 0)
         checker_node(s->checker, s, n);
     watch(s, n);

@@ -162,7 +162,16 @@ struct sim_epoch {
     bool has_copied;
 };
 
+/* What sim_check_memory() saw after the node's previous iteration. */
+struct sim_memory {
+    uint64_t lead; /* replica_lead_count(), or 0 if the node was not the leader. */
+    uint32_t incarnation;
+    uint64_t period;
+    uint64_t admitted_bytes;
+};
+
 struct sim_node {
+    struct sim_memory memory;
     struct sim *sim;
     uint32_t id;
     bool is_alive;
@@ -318,6 +327,7 @@ struct sim {
     /* The nodes' resident budget and segment size (struct broker_options). */
     uint64_t resident_bytes;
     uint32_t segment_bytes;
+    uint64_t memory_short_us;       /* When a leader was last short of memory, or 0. */
     struct segment_model *segments; /* segments.h */
     struct oracle *oracle;
     struct sim_counts counts;
@@ -361,6 +371,12 @@ uint64_t sim_clock_gain_us(const struct sim *s);
 void sim_check_clock(struct sim *s, const struct sim_node *n);
 /* Checks that cluster time converges after the faults have ended. Call it periodically. */
 void sim_check_convergence(struct sim *s);
+
+/* checker_memory.c */
+/* Checks the node's memory after an iteration, and starts or ends a shortage. */
+void sim_check_memory(struct sim *s, struct sim_node *n);
+/* Returns true if the error code reports a lack of memory, and a leader has recently had one. */
+bool sim_lacked_memory(const struct sim *s, unsigned code);
 
 /* disk.c, snapshots in disk_snapshot.c */
 struct sim_disk *sim_disk_new(struct sim *s, uint32_t node);

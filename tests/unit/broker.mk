@@ -43,7 +43,9 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_scan.c \
 	tests/unit/broker/test_admission.c \
 	tests/unit/broker/test_stats.c \
+	tests/unit/broker/test_memory.c \
 	tests/unit/broker/test_storage_quota.c \
+	tests/unit/broker/tenant_helpers.c tests/unit/broker/tenant_helpers.h \
 	tests/unit/broker/test_tasks.c \
 	tests/unit/broker/test_selective.c \
 	tests/unit/broker/test_send.c \

@@ -163,10 +163,6 @@ step(struct command *command)
                     &job->bulk, job->is_dry, &job->result);
     if (!command_has_scanned(command, st, step))
         return;
-    if (st == ST_NOMEM) {
-        command_fail_code(command, FAILURE_NO_MEMORY);
-        return;
-    }
     if (st != ST_OK) {
         command_fail_status(command, st, "the queue no longer exists");
         return;

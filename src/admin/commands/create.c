@@ -94,6 +94,7 @@ create_queue(struct broker *b, const struct queue_spec *spec)
            : st == ST_INVALID ? FAILURE_NAME
            : st == ST_RANGE   ? FAILURE_QUEUES
            : st == ST_DENIED  ? FAILURE_QUOTA_QUEUES
+           : st == ST_NOMEM   ? FAILURE_NO_MEMORY
            : st == ST_FULL    ? FAILURE_NO_DISK_SPACE
                               : FAILURE_INTERNAL;
 }

@@ -35,6 +35,9 @@ const (
 	codeClientLimit        = 620
 )
 
+// CodeMemoryShare means that the access key has used its share of the server's memory.
+const CodeMemoryShare = 649
+
 // Codes for an exceeded quota of the access key. Each is named after its quota, such as max-queues.
 const (
 	CodeQuotaConnections      = 670

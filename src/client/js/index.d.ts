@@ -305,6 +305,8 @@ export const Code: {
   readonly TOO_LARGE: 605;
   /** The access key lacks the permission. */
   readonly NOT_PERMITTED: 660;
+  /** The access key has used its share of the server's memory. */
+  readonly MEMORY_SHARE: 649;
   /** The access key has exceeded its quota `max-connections`. */
   readonly QUOTA_CONNECTIONS: 670;
   /** The access key has exceeded its quota `max-queues`. */

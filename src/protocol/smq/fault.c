@@ -85,7 +85,8 @@ smq_fault_of(uint16_t failure)
         snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));
         break;
     default:
-        fault.code = failure_is_quota(failure) || failure == FAILURE_FILTER_RATE
+        fault.code = failure_is_quota(failure) || failure == FAILURE_FILTER_RATE ||
+                             failure == FAILURE_MEMORY_SHARE
                          ? SMQ_THROTTLED
                          : SMQ_INTERNAL;
         snprintf(fault.text, sizeof(fault.text), "%s", failure_text(failure));

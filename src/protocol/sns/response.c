@@ -112,6 +112,8 @@ error_of_code(uint16_t code)
                                   "The access key does not have the permission "
                                   "for this action on this topic or queue."};
     case FAILURE_MOVING:
+    case FAILURE_NO_MEMORY:
+    case FAILURE_NO_DISK_SPACE:
         return (struct sns_error){SNS_UNAVAILABLE, failure_text(code)};
     case FAILURE_TAGS:
         return (struct sns_error){SNS_TAG_LIMIT, failure_text(code)};

@@ -151,6 +151,8 @@ fault_of_code(uint16_t code)
         return sqs_refuse(FAULT_PARAMETER,
                           "The dead letter queue in RedrivePolicy does not exist.");
     case FAILURE_MOVING:
+    case FAILURE_NO_MEMORY:
+    case FAILURE_NO_DISK_SPACE:
         return sqs_refuse(FAULT_UNAVAILABLE, failure_text(code));
     case FAILURE_THROUGHPUT_LIMIT:
         return sqs_refuse(FAULT_ATTRIBUTE_VALUE, failure_text(code));
@@ -196,7 +198,7 @@ fault_of_code(uint16_t code)
     case FAILURE_FILTER_WORK:
         return sqs_refuse(FAULT_PARAMETER, failure_text(code));
     default:
-        if (failure_is_quota(code) || code == FAILURE_FILTER_RATE)
+        if (failure_kind(code) == FAILURE_KIND_FULL)
             return sqs_refuse(FAULT_THROTTLED, failure_text(code));
         return fault_of_kind(failure_kind(code));
     }

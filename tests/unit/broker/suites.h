@@ -35,6 +35,7 @@ Suite *suite_rpc(void);
 Suite *suite_metadata(void);
 Suite *suite_queues(void);
 Suite *suite_admission(void);
+Suite *suite_memory(void);
 Suite *suite_storage_quota(void);
 Suite *suite_stats(void);
 Suite *suite_tasks(void);

@@ -118,19 +118,26 @@ START_TEST(a_full_disk_rejects_requests_that_store_data)
 }
 END_TEST
 
+/* Publishes until a message is rejected, and returns the code. */
+static unsigned
+fill(uint8_t durability)
+{
+    unsigned code = 0;
+    for (unsigned i = 0; code == 0 && i < 2000; i++)
+        code = code_of(publish(durability));
+    return code;
+}
+
 START_TEST(an_unlimited_queue_leaves_memory_for_other_queues)
 {
-    world_lift_quotas(&w);
-    w.b->messages_max = 8 * (MESSAGE_COST_BYTES + 1);
-    for (int i = 0; i < 5; i++)
-        ck_assert_uint_eq(code_of(publish(0)), 0);
-    ck_assert_uint_eq(code_of(publish(0)), FAILURE_QUEUE_MEMORY);
+    w.b->memory.budget_bytes = 1024 * (MESSAGE_COST_BYTES + 1);
+    ck_assert_uint_eq(fill(0), FAILURE_QUEUE_MEMORY);
+    ck_assert_uint_eq(messages(), 1024 / 8 * 5);
     ck_assert_uint_eq(code_of(publish(1)), FAILURE_QUEUE_MEMORY);
     /* An explicit limit replaces the default share. */
     set_memory_limit(1u << 20);
-    for (int i = 0; i < 3; i++)
-        ck_assert_uint_eq(code_of(publish(0)), 0);
-    ck_assert_uint_eq(code_of(publish(0)), FAILURE_NO_MEMORY);
+    ck_assert_uint_eq(fill(0), FAILURE_NO_MEMORY);
+    ck_assert_uint_gt(messages(), 1024 / 10 * 7);
 }
 END_TEST
 
@@ -215,7 +222,8 @@ START_TEST(a_full_disk_accepts_requests_that_free_space)
     }
     uint64_t batch;
     ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[1], &batch),
-                     ST_FULL);
+                     ST_OK);
+    ck_assert_uint_eq(code_of(command(ADMIN_MOVETODLQ, &ids[1])), 0);
     ck_assert_uint_eq(code_of(command(ADMIN_DELDLQMSG, &ids[1])), 0);
     ck_assert_uint_eq(code_of(command(ADMIN_DELMSG, &ids[2])), 0);
     ck_assert_uint_eq(code_of(command(ADMIN_MOVETODLQ, &ids[3])), 0);
@@ -253,11 +261,9 @@ END_TEST
 START_TEST(all_queues_share_a_memory_limit)
 {
     set_memory_limit(1u << 20);
-    world_lift_quotas(&w);
-    w.b->messages_max = 2 * 257;
-    ck_assert_uint_eq(code_of(publish(1)), 0);
-    ck_assert_uint_eq(code_of(publish(0)), 0);
-    ck_assert_uint_eq(code_of(publish(0)), 501);
+    w.b->memory.budget_bytes = 4 * QUEUE_COST_BYTES;
+    ck_assert_uint_eq(fill(1), 501);
+    ck_assert_uint_eq(fill(0), 501);
     ck_assert_uint_eq(code_of(publish(1)), 501);
     ck_assert_uint_eq(code_of(copy_of_x()), 0); /* A copy message is not stored. */
     const struct tree_node *first = tree_first(&world_queue(&w)->messages);

@@ -440,8 +440,8 @@ START_TEST(the_memory_of_all_subscriptions_is_bounded)
         code = bind_queue("news", name, options);
         world_commit(&n.w);
     }
-    ck_assert_uint_eq(code, FAILURE_SUBSCRIPTIONS);
-    ck_assert_uint_le(n.w.state->subscriptions_bytes, n.w.b->messages_max / 4);
+    ck_assert_uint_eq(code, FAILURE_NO_MEMORY);
+    ck_assert_uint_le(n.w.state->subscriptions_bytes, n.w.b->memory.budget_bytes / 4);
     publish("demo", "");
 }
 END_TEST

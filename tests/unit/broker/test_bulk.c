@@ -164,15 +164,13 @@ START_TEST(messages_after_the_range_are_untouched)
 }
 END_TEST
 
-START_TEST(a_full_disk_rejects_redrives_but_allows_purges)
+START_TEST(a_full_disk_allows_redrives_and_purges)
 {
     struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD};
     struct bulk_result result;
     broker_set_disk_space(w.b, false);
-    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &bulk, false, &result),
-                     ST_FULL);
-    ck_assert_uint_eq(run(&bulk, true).count, LIMIT_BULK_MESSAGES);
-    bulk.is_redrive = false;
+    ck_assert_uint_eq(run(&bulk, false).count, LIMIT_BULK_MESSAGES);
+    bulk = (struct bulk){.states = BULK_STATE_WAITING};
     ck_assert_uint_eq(run(&bulk, false).count, LIMIT_BULK_MESSAGES);
     ck_assert_int_eq(broker_bulk(w.b, slice_from_text("other"), &bulk, false, &result),
                      ST_NOTFOUND);
@@ -307,7 +305,7 @@ suite_bulk(void)
     tcase_add_test(tc, the_record_is_small_and_atomic);
     tcase_add_test(tc, a_dry_run_changes_nothing);
     tcase_add_test(tc, messages_after_the_range_are_untouched);
-    tcase_add_test(tc, a_full_disk_rejects_redrives_but_allows_purges);
+    tcase_add_test(tc, a_full_disk_allows_redrives_and_purges);
     tcase_add_test(tc, dead_letters_expire_behind_many_newer_dead_letters);
     tcase_add_test(tc, connections_of_a_role_are_closed_and_their_sessions_saved);
     tcase_add_loop_test(tc, a_reason_filter_selects_the_same_dead_letters_on_a_follower,

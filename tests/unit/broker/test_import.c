@@ -304,7 +304,7 @@ END_TEST
 START_TEST(an_import_waits_while_the_node_is_full)
 {
     static const unsigned codes[] = {FAILURE_NO_DISK_SPACE, FAILURE_NO_MEMORY};
-    bool *is_full = _i == 0 ? &w->b->is_full : &w->b->has_memory_pressure;
+    bool *is_full = _i == 0 ? &w->b->is_full : &w->b->memory.has_pressure;
     begin(&queue, 1);
     put_message((struct message){.id = id_of(1)});
     *is_full = true;

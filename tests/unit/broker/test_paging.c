@@ -478,8 +478,13 @@ START_TEST(dead_letters_are_paged_out_and_need_memory_for_a_redrive)
     const struct bulk redrive = {.is_redrive = true, .states = BULK_STATE_DEAD};
     struct bulk_result result;
     broker_set_memory(w.b, false);
-    ck_assert_int_eq(
-        broker_bulk(w.b, slice_from_text("demo"), &redrive, false, &result), ST_NOMEM);
+    enum status status;
+    for (unsigned i = 0; i < 100; i++, run_for(1, 1))
+        if ((status = broker_bulk(w.b, slice_from_text("demo"), &redrive, false,
+                                  &result)) != ST_AGAIN)
+            break;
+    ck_assert_int_eq(status, ST_NOMEM);
+    ck_assert_uint_gt(demo()->counts.paged_dead, 45);
 }
 END_TEST
 

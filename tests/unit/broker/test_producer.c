@@ -323,10 +323,10 @@ END_TEST
 START_TEST(a_new_producer_evicts_the_longest_idle_one)
 {
     uint64_t max = _i == 0 ? PRODUCERS_EXTRA_MAX + 2 : 4;
-    world_lift_quotas(w);
     set_setting(w, SETTING_MAX_TASKS, 2);
-    if (_i == 1)
-        w->b->messages_max = 4 * 8192;
+    if (_i ==
+        1) /* The pool has space for five, of which a tenant may use nine tenths. */
+        w->b->memory.budget_bytes = 32 * 5 * PRODUCER_COST_BYTES;
     struct result connected = log_in(1, NULL);
     struct result idle[2];
     for (uint64_t i = 0; i < max; i++) {
@@ -342,17 +342,25 @@ START_TEST(a_new_producer_evicts_the_longest_idle_one)
 }
 END_TEST
 
+/* Leaves only the entry in the producer's window in memory. */
+static void
+publish_and_delete(uint64_t conn, uint64_t seq)
+{
+    ck_assert_uint_eq(publish(conn, seq, 0).code, 0);
+    struct api_receipt_handle handle = receive(w);
+    ck_assert_uint_eq(delete_message(w, &handle), 0);
+}
+
 START_TEST(windows_stop_growing_at_their_share_of_the_memory)
 {
-    world_lift_quotas(w);
-    w->b->messages_max = 8 * 100 * PRODUCER_PUBLISH_COST_BYTES;
+    w->b->memory.budget_bytes = 8 * 100 * PRODUCER_PUBLISH_COST_BYTES;
     struct result large = log_in(1, NULL);
     struct result small = log_in(2, NULL);
     for (uint64_t seq = 1; seq <= 110; seq++)
-        ck_assert_uint_eq(publish(1, seq, 0).code, 0);
+        publish_and_delete(1, seq);
     for (uint64_t seq = 1; seq <= 20; seq++)
-        ck_assert_uint_eq(publish(2, seq, 0).code, 0);
-    ck_assert_uint_eq(window_size(&large), 100);
+        publish_and_delete(2, seq);
+    ck_assert_uint_eq(window_size(&large), 90);
     ck_assert_uint_eq(window_size(&small), PRODUCER_WINDOW_MIN);
     ck_assert_uint_eq(publish(1, 10, 0).code, FAILURE_OUTCOME_FORGOTTEN);
 
@@ -362,16 +370,6 @@ START_TEST(windows_stop_growing_at_their_share_of_the_memory)
     advance(30000);
     (void)log_in(4, NULL);
     ck_assert(producer_find(queue(), large.token.producer) == NULL);
-}
-END_TEST
-
-START_TEST(a_tenant_leaves_a_tenth_of_the_memory_for_windows)
-{
-    w->b->messages_max = 8 * 100 * PRODUCER_PUBLISH_COST_BYTES;
-    struct result login = log_in(1, NULL);
-    for (uint64_t seq = 1; seq <= 110; seq++)
-        ck_assert_uint_eq(publish(1, seq, 0).code, 0);
-    ck_assert_uint_eq(window_size(&login), 90);
 }
 END_TEST
 
@@ -417,10 +415,16 @@ END_TEST
 
 START_TEST(dedup_ids_leave_memory_for_messages)
 {
-    world_lift_quotas(w);
-    w->b->messages_max = 4 * 2 * DEDUP_COST_BYTES;
+    w->b->memory.budget_bytes = 4 * 100 * DEDUP_COST_BYTES;
     (void)log_in(1, NULL);
-    ck_assert_uint_eq(publish_with_dedup(0, "a") + publish_with_dedup(0, "b"), 0);
+    ck_assert_uint_eq(publish_with_dedup(0, "a"), 0);
+    for (unsigned i = 1; i < 90; i++) {
+        char id[8];
+        (void)snprintf(id, sizeof id, "%u", i);
+        ck_assert_uint_eq(publish_with_dedup(0, id), 0);
+        struct api_receipt_handle handle = receive(w);
+        ck_assert_uint_eq(delete_message(w, &handle), 0);
+    }
     ck_assert_uint_eq(publish_with_dedup(0, "c"), FAILURE_NO_MEMORY);
     struct api_request *request = demo_request(API_SEND, 2, 1);
     fill_send(&request->send[0], "x");
@@ -429,7 +433,7 @@ START_TEST(dedup_ids_leave_memory_for_messages)
     ck_assert_uint_eq(request->results[0].code, FAILURE_NO_MEMORY);
     rpc_free(&request->rpc);
     ck_assert_uint_eq(publish_with_dedup(0, "a") + publish_with_dedup(0, ""), 0);
-    ck_assert_uint_eq(stored(), 3);
+    ck_assert_uint_eq(stored(), 2);
 }
 END_TEST
 
@@ -452,7 +456,6 @@ suite_producer(void)
     tcase_add_test(tc, a_new_leader_restarts_the_idle_time);
     tcase_add_loop_test(tc, a_new_producer_evicts_the_longest_idle_one, 0, 2);
     tcase_add_test(tc, windows_stop_growing_at_their_share_of_the_memory);
-    tcase_add_test(tc, a_tenant_leaves_a_tenth_of_the_memory_for_windows);
     tcase_add_test(tc, deleting_the_queue_deletes_its_producers);
     tcase_add_test(tc, a_retry_of_a_publish_with_a_duplicate_dedup_id_succeeds);
     tcase_add_test(tc, dedup_ids_count_against_the_memory_limit_of_the_queue);

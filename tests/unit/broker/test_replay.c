@@ -252,7 +252,7 @@ END_TEST
 
 START_TEST(a_broken_handler_does_not_fill_the_node_with_dead_letters)
 {
-    n.w.b->messages_max = 4 << 20;
+    n.w.b->memory.budget_bytes = 4 << 20;
     for (int i = 0; i < 12; i++) {
         ck_assert_uint_eq(news_publish(&n, "", "", 600000), 0);
         fail_on((int)world_queue(&n.w)->counts.messages);

@@ -473,9 +473,9 @@ START_TEST(a_memory_shortage_rejects_a_move_from_disk_but_not_a_delete)
     segments_page_out(&w, world_queue(&w), 10, NULL);
     publish_many(1, 10);
     if (_i == 0)
-        w.b->has_memory_pressure = true;
+        w.b->memory.has_pressure = true;
     else
-        w.b->messages_max = broker_stored_bytes(w.b) + 1;
+        w.b->memory.budget_bytes = memory_used_bytes(w.b) + 2048;
     ck_assert_uint_eq(admin_code(ADMIN_MOVETODLQ, &ids[1]), FAILURE_NO_MEMORY);
     ck_assert_uint_eq(world_queue(&w)->totals.paged_in, 0);
     ck_assert_uint_eq(admin_code(ADMIN_MOVETODLQ, &ids[4]), 0);

@@ -342,7 +342,7 @@ START_TEST(exclusions_of_removed_messages_are_freed)
         ck_assert_uint_eq(holders[serial], 3);
         settle(serial, OUTCOME_ACK, false);
     }
-    ck_assert_uint_le(w.b->selective.entries, 2);
+    ck_assert_uint_le(w.state->accounts.sum.bytes[ACCOUNT_GROUPS] / 96, 2);
 }
 END_TEST
 
@@ -441,7 +441,7 @@ START_TEST(the_group_table_is_bounded_but_keeps_groups_in_flight)
         publish("x", key, 1);
         (void)output_after(1);
         settle(serial, OUTCOME_ACK, false);
-        ck_assert_uint_le(w.b->selective.entries, 700);
+        ck_assert_uint_le(w.state->accounts.sum.bytes[ACCOUNT_GROUPS] / 96, 700);
     }
     credit(2, 2000, 0);
     attach(3, PLAIN, NULL, 10);
@@ -462,7 +462,7 @@ START_TEST(exclusions_are_bounded)
             settle(serial, OUTCOME_UNSEEN, true);
     }
     ck_assert_str_eq(output_after(5), "");
-    ck_assert_uint_le(w.b->selective.entries, 750);
+    ck_assert_uint_le(w.state->accounts.sum.bytes[ACCOUNT_GROUPS] / 96, 750);
 }
 END_TEST
 

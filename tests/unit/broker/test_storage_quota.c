@@ -12,28 +12,22 @@
 #include "queue/topic.h"
 #include "tests/unit/broker/news.h"
 #include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/tenant_helpers.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#define MEMORY_BYTES (1u << 20)
-#define BODY_BYTES   744u
-#define COST_BYTES   (BODY_BYTES + MESSAGE_COST_BYTES)
+#define MEMORY_BYTES   (2u << 20)
+#define BODY_BYTES     744u
+#define COST_BYTES     (BODY_BYTES + MESSAGE_COST_BYTES)
+#define MAX_COST_BYTES (COST_BYTES + MESSAGE_HISTORY_MAX_BYTES)
 
 static struct news n;
 
 static void
 set_key(const char *id, uint64_t max_stored_bytes)
 {
-    uint64_t batch;
-    struct record_access access = {
-        .id = slice_from_text(id),
-        .secrets = {slice_from_text("0123456789012345678901234567890123456789")},
-        .rules = slice_from_text("*:publish,consume"),
-    };
-    quota_set(&access.quotas, QUOTA_STORED_BYTES, max_stored_bytes);
-    ck_assert_int_eq(broker_set_access(n.w.b, &access, &batch), ST_OK);
-    world_commit(&n.w);
+    tenant_set_key(&n.w, id, max_stored_bytes);
 }
 
 static void
@@ -67,7 +61,7 @@ teardown(void)
 static struct tenant *
 tenant(const char *id)
 {
-    return tenant_find(n.w.state, slice_from_text(id));
+    return tenant_named(&n.w, id);
 }
 
 /* Returns the key's usage, after checking that the follower has the same. */
@@ -82,36 +76,10 @@ usage(const char *id)
     return bytes;
 }
 
-/* Submits a request without checking the invariants, which would be too slow for a flood. */
-static struct api_request *
-submit(struct api_request *request)
-{
-    struct mail_list outgoing = {NULL, NULL};
-    broker_handle(n.w.b, &request->rpc);
-    world_commit(&n.w);
-    struct rpc_msg *rpc = world_rpc(&n.w, &outgoing);
-    ck_assert(rpc == NULL || rpc == &request->rpc);
-    return rpc == NULL ? NULL : request;
-}
-
-/* Sends one message with a key and returns the result code. `dedup` may be NULL. */
 static unsigned
 send_as(const char *id, const char *queue, const char *dedup)
 {
-    char text[BODY_BYTES + 1] = "";
-    struct api_request *request =
-        api_request_new(API_SEND, 1, slice_from_text(queue), 1);
-    memset(text, 'x', BODY_BYTES);
-    fill_send(&request->send[0], text);
-    request->key = tenant(id)->key->fields.number;
-    if (dedup != NULL) {
-        request->send[0].dedup_size = (uint8_t)strlen(dedup);
-        memcpy(request->send[0].dedup, dedup, strlen(dedup));
-    }
-    ck_assert_ptr_nonnull(submit(request));
-    unsigned code = request->code + request->results[0].code;
-    rpc_free(&request->rpc);
-    return code;
+    return tenant_send(&n.w, id, queue, BODY_BYTES, dedup);
 }
 
 static void
@@ -291,11 +259,12 @@ END_TEST
 START_TEST(a_flood_of_many_queues_leaves_memory_for_other_keys)
 {
     begin(0);
-    ck_assert_uint_eq(flood("FLOOD"), FAILURE_QUOTA_STORED_BYTES);
-    ck_assert_uint_gt(usage("FLOOD"), MEMORY_BYTES / 4 * 3);
+    ck_assert_uint_eq(flood("FLOOD"), FAILURE_MEMORY_SHARE);
+    ck_assert_uint_gt(usage("FLOOD") / COST_BYTES * MAX_COST_BYTES,
+                      MEMORY_BYTES / 4 * 3);
     send_several("QUIET", "quiet", 30);
     send_several("QUIET", "demo", 30);
-    ck_assert_uint_eq(send_as("FLOOD", "quiet", NULL), FAILURE_QUOTA_STORED_BYTES);
+    ck_assert_uint_eq(send_as("FLOOD", "quiet", NULL), FAILURE_MEMORY_SHARE);
 }
 END_TEST
 
@@ -303,11 +272,11 @@ START_TEST(a_numeric_quota_does_not_lift_the_share_of_the_memory)
 {
     begin(0);
     set_key("FLOOD", 100 * MEMORY_BYTES);
-    ck_assert_uint_eq(flood("FLOOD"), FAILURE_QUOTA_STORED_BYTES);
+    ck_assert_uint_eq(flood("FLOOD"), FAILURE_MEMORY_SHARE);
     send_several("QUIET", "quiet", 60);
     set_key("FLOOD", QUOTA_UNLIMITED);
     ck_assert_uint_eq(flood("FLOOD"), FAILURE_NO_MEMORY);
-    ck_assert_uint_gt(broker_stored_bytes(n.w.b), MEMORY_BYTES - COST_BYTES);
+    send_several("QUIET", "quiet", 10);
 }
 END_TEST
 
@@ -318,7 +287,7 @@ START_TEST(a_small_tenant_can_publish_after_several_floods)
         char id[16];
         (void)snprintf(id, sizeof id, "FLOOD%d", i);
         set_key(id, QUOTA_AUTO);
-        ck_assert_uint_eq(flood(id), FAILURE_QUOTA_STORED_BYTES);
+        ck_assert_uint_eq(flood(id), FAILURE_MEMORY_SHARE);
     }
     send_several("QUIET", "quiet", 8);
 }
@@ -334,7 +303,7 @@ START_TEST(a_flood_of_deduplication_ids_leaves_some_for_other_keys)
         code = send_as("FLOOD", "demo", dedup);
         world_tick(&n.w, 1);
     }
-    ck_assert_uint_eq(code, FAILURE_QUOTA_STORED_BYTES);
+    ck_assert_uint_eq(code, FAILURE_MEMORY_SHARE);
     ck_assert_uint_gt(n.w.state->dedups * DEDUP_COST_BYTES, MEMORY_BYTES / 5);
     ck_assert_uint_eq(send_as("FLOOD", "demo", NULL), 0);
     for (unsigned i = 0; i < 50; i++) {
@@ -373,8 +342,8 @@ START_TEST(consumers_that_never_acknowledge_leave_memory_for_other_keys)
     world_drain(&n.w);
     uint64_t leased =
         world_queue(&n.w)->counts.leased + news_queue(&n, "other")->counts.leased;
-    ck_assert_uint_gt(leased * COST_BYTES, MEMORY_BYTES / 4 * 3);
-    ck_assert_uint_lt(leased * COST_BYTES, MEMORY_BYTES / 8 * 7);
+    ck_assert_uint_gt(leased * MAX_COST_BYTES, MEMORY_BYTES / 4 * 3);
+    ck_assert_uint_lt(leased * MAX_COST_BYTES, MEMORY_BYTES / 8 * 7);
     send_several("QUIET", "quiet", 100);
 }
 END_TEST
@@ -409,7 +378,7 @@ START_TEST(a_flood_of_producers_evicts_only_its_own)
     for (int i = 0; i < 300; i++)
         leave_producer(names[i % 40]);
     ck_assert_uint_eq(news_queue(&n, "quiet")->producers.count, 10);
-    ck_assert_uint_lt(n.w.state->producers, 128);
+    ck_assert_uint_lt(n.w.state->producers, 256);
     ck_assert_uint_eq(usage("FLOOD"),
                       (n.w.state->producers - 10) * PRODUCER_COST_BYTES);
 }
@@ -474,7 +443,7 @@ END_TEST
 START_TEST(a_flood_of_many_paused_topics_is_rejected_before_other_keys)
 {
     begin_with_topics(true);
-    ck_assert_uint_eq(flood_topics(), FAILURE_QUOTA_STORED_BYTES);
+    ck_assert_uint_eq(flood_topics(), FAILURE_NO_DISK_SPACE);
     /* The subscriptions themselves need space in a snapshot. */
     ck_assert_uint_gt(usage("FLOOD") + n.w.state->subscriptions_bytes,
                       DISK_BYTES / 10 * 9);

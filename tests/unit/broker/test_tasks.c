@@ -185,7 +185,7 @@ START_TEST(a_task_waits_for_capacity_and_eventually_fails)
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
     broker_set_disk_space(w.b, false);
     advance(&w, 5, 1000);
-    expect(&w, "dlq", TASK_RUNNING, 1);
+    expect(&w, "dlq", TASK_RUNNING, 2); /* A move needs no disk space. */
     broker_set_disk_space(w.b, true);
     advance(&w, 2, TASK_STALL_TIMEOUT_MS);
     expect(&w, "dlq", TASK_FAILED, 2);

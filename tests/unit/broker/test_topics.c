@@ -380,6 +380,9 @@ START_TEST(messages_in_flight_do_not_stop_a_subscription)
     /* These messages are larger than the budget and its reserve together. */
     for (int i = 0; i < 6; i++)
         ck_assert_uint_eq(news_publish(&n, "a", "", BUDGET_BYTES), 0);
+    /* The reserve is only for subscriptions that have consumers. */
+    news_advance(&n, 8);
+    ck_assert_uint_eq(receive(&n.w).lease, 0);
     for (int i = 0; i < 6; i++) {
         news_advance(&n, 8);
         ck_assert_uint_ne(receive(&n.w).lease, 0);

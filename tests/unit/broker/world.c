@@ -292,12 +292,6 @@ world_queue(struct world *w)
     return state_queue_by_name(w->state, slice_from_text("demo"));
 }
 
-void
-world_lift_quotas(struct world *w)
-{
-    world_queue(w)->tenant->quotas.is_exempt = true;
-}
-
 struct request *
 world_request(enum rpc_kind kind, uint64_t conn)
 {

@@ -115,10 +115,6 @@ void world_create(struct world *w, const struct queue_spec *spec);
 /* Returns the leader's queue "demo", or NULL. */
 struct queue *world_queue(struct world *w);
 
-/* Exempts the passwords of "demo" from the automatic quotas, so that a test can reach the limits
- * of the node. */
-void world_lift_quotas(struct world *w);
-
 /* Allocates a request whose other fields are zero. */
 struct request *world_request(enum rpc_kind kind, uint64_t conn);
 

@@ -164,7 +164,7 @@ rig_page_in(struct rig *rig,
     struct slice rest = rig_file(rig, g->id);
     /* Sometimes the read ends with the last wanted message, so that the front is not exact. */
     bool reads_ahead = rig_random(rig, 2) == 0;
-    page_in_begin(&builder, g);
+    page_in_begin(&builder, g, UINT64_MAX);
     while ((builder.count < max || reads_ahead) &&
            stored_message_next(&rest, g->id, &stored) == ST_OK) {
         bool is_wanted = builder.count < max && rig_random(rig, one_in) == 0;

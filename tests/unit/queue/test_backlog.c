@@ -167,7 +167,7 @@ page_in_numbers(struct queue *q, uint64_t id, unsigned wanted)
     struct slice rest = rig_file(&rig, id);
     struct page_in_builder builder;
     struct stored_message stored;
-    page_in_begin(&builder, g);
+    page_in_begin(&builder, g, UINT64_MAX);
     while (stored_message_next(&rest, id, &stored) == ST_OK)
         ck_assert(
             page_in_add(&builder, g, &stored, (wanted >> stored.number & 1) != 0));
