@@ -352,6 +352,15 @@ must_wait_for(const struct backfill *f, const struct uuid *id)
            (f->timer->kind == TIMER_TASK && backlog_may_contain(f->lq->queue, id));
 }
 
+/* Returns true if a replay must wait at `cursor`, because the subscription has yet to receive that
+ * message for the first time. A catch-up relies on being the first to add an id (must_wait_for()). */
+static bool
+is_ahead_of_catch_up(const struct subscription *sub, struct cursor cursor)
+{
+    return sub->fields.position.is_behind &&
+           cursor.sequence >= sub->fields.position.cursor.sequence;
+}
+
 /* Returns the time in ms until the backfill may evaluate the subscription's filter
  * again, or 0 if it need not wait. The rate of evaluations is limited for the tenant
  * that owns the subscription's queue (broker/filter_pace.h). */
@@ -417,7 +426,8 @@ static bool
 add_message(struct backfill *f, struct step *step, const struct record_publish *publish)
 {
     if (!step->is_dry) {
-        if (!has_capacity(step->capacity))
+        if (!has_capacity(step->capacity) ||
+            (step->task != NULL && is_ahead_of_catch_up(step->sub, step->cursor)))
             return false;
         /* A log record must not add the same message id twice, but an imported archive
          * can contain an id twice. End the record before a message whose id is not
@@ -658,7 +668,8 @@ backfill_replay(struct broker *b,
     if (ready > 0)
         step.capacity.bytes = min(
             step.capacity.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
-    step.may_read = step.is_dry || has_capacity(step.capacity);
+    step.may_read = step.is_dry || (has_capacity(step.capacity) &&
+                                    !is_ahead_of_catch_up(sub, step.cursor));
     uint64_t pause_ms = advance(b, f, &step);
     return (struct backfill_result){step.is_past, 0, step.count, pause_ms};
 }

@@ -330,6 +330,37 @@ START_TEST(catch_up_of_many_subscriptions_is_admitted_and_reaches_each_consumer)
 }
 END_TEST
 
+/* If the replayed copy came first and was paged out, catch-up would add the same id again. The two
+ * copies would then be merged. */
+START_TEST(a_replay_does_not_overtake_a_catch_up_that_waits_for_memory)
+{
+    struct subscription_options options = {.form = FORM_NATIVE};
+    begin();
+    ck_assert_uint_eq(news_create_topic(&n), 0);
+    ck_assert_uint_eq(
+        broker_bind(w->b, news_queue(&n, "news"), slice_from_text("demo"), &options, 0),
+        0);
+    broker_set_paused(w->b, news_subscription(&n, "demo"), true);
+    uint64_t from_ms = broker_cluster_time_ms(w->b);
+    send_to("news", 20, LARGE_BYTES);
+    broker_set_memory(w->b, false);
+    broker_set_paused(w->b, news_subscription(&n, "demo"), false);
+    tick(10); /* The catch-up now pauses for longer than the replay takes. */
+    broker_set_memory(w->b, true);
+    ck_assert_uint_eq(
+        news_start(&n, (struct task_spec){.kind = TASK_REPLAY, .from_ms = from_ms}), 0);
+    for (unsigned i = 0; i < 100; i++)
+        tick(1);
+    ck_assert_uint_eq(world_queue(w)->totals.replayed, 0);
+    unsigned count = 0;
+    for (unsigned i = 0; i < 200; i++, tick(200)) {
+        struct api_receipt_handle handle = lease("demo", HOUR_SECS);
+        count += handle.lease != 0 && settle("demo", API_DELETE, handle, 0) == 0;
+    }
+    ck_assert_uint_eq(count, 40);
+}
+END_TEST
+
 /* Creates the topic "news" without an archive, and binds `count` queues to it. */
 static void
 bind_many(unsigned count)
@@ -509,6 +540,7 @@ suite_memory(void)
     tcase_add_test(tc, a_failing_consumer_waits_while_no_disk_space_is_left);
     tcase_add_loop_test(
         tc, catch_up_of_many_subscriptions_is_admitted_and_reaches_each_consumer, 0, 2);
+    tcase_add_test(tc, a_replay_does_not_overtake_a_catch_up_that_waits_for_memory);
     tcase_add_test(tc, a_transaction_counts_every_copy_towards_the_quota);
     tcase_add_test(tc, a_transaction_counts_every_copy_towards_the_memory);
     tcase_add_test(tc, a_large_tenant_does_not_stop_the_subscribers_of_another);
