@@ -11,19 +11,23 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
-#define LARGE_PAGE_BYTES (2u << 20)
+#define LARGE_PAGE_BYTES   (2u << 20)
 /* The amount by which the heap grows at a time between mem_load_begin() and
  * mem_load_end(). Growing reserves only address space. The first few MiB of each step
  * may be touched before huge pages are requested for it, and then use small pages. */
-#define LOAD_STEP_BYTES  (256 << 20)
-#define STEP_BYTES       (128 << 10)
+#define LOAD_STEP_BYTES    (256 << 20)
+/* Replaces LOAD_STEP_BYTES if the process has a limit that counts unused address space. The rest
+ * of a large step would be missing for thread stacks and other mappings. */
+#define LIMITED_STEP_BYTES (8 << 20)
+#define STEP_BYTES         (128 << 10)
 /* The amount of free memory that malloc may keep at the end of the heap instead of
  * returning it to the system. */
-#define KEEP_BYTES       (64 << 20)
+#define KEEP_BYTES         (64 << 20)
 /* Larger allocations use mmap. This is glibc's maximum threshold. */
-#define OWN_MAP_BYTES    (32 << 20)
+#define OWN_MAP_BYTES      (32 << 20)
 
 /* The heap's end at the last mem_load_step(), or 0 if no load is in progress. Main
  * thread only. */
@@ -60,7 +64,7 @@ nonzero_size(size_t size_bytes)
 
 /* Handles a failed allocation. If the heap is growing in large steps
  * (mem_load_begin()), ends that mode and returns true, so that the caller retries. With
- * RLIMIT_DATA or strict overcommit, the allocation may fit although a large step does
+ * a resource limit or strict overcommit, the allocation may fit although a large step does
  * not. */
 static bool
 abandon_bulk_load(void)
@@ -187,6 +191,13 @@ mem_load_step(void)
     heap_seen = to > heap_seen ? to : heap_seen;
 }
 
+static bool
+has_limit(__rlimit_resource_t resource)
+{
+    struct rlimit limit;
+    return getrlimit(resource, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY;
+}
+
 /* Raises the mmap threshold so that allocations come from the heap, where they can use
  * huge pages. Raises the trim threshold so that the heap retains freed memory. */
 void
@@ -194,7 +205,9 @@ mem_load_begin(void)
 {
     (void)mallopt(M_MMAP_THRESHOLD, OWN_MAP_BYTES);
     (void)mallopt(M_TRIM_THRESHOLD, KEEP_BYTES);
-    (void)mallopt(M_TOP_PAD, LOAD_STEP_BYTES);
+    (void)mallopt(M_TOP_PAD, has_limit(RLIMIT_AS) || has_limit(RLIMIT_DATA)
+                                 ? LIMITED_STEP_BYTES
+                                 : LOAD_STEP_BYTES);
     heap_seen = (uintptr_t)sbrk(0);
     /* Force the heap to grow now, by allocating more than an idle heap has free.
      * mem_load_step() can then request huge pages before any of the new memory is

@@ -7,6 +7,7 @@
 
 #include <signal.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 
 #if defined(__has_feature)
@@ -144,11 +145,27 @@ START_TEST(loading_uses_smaller_heap_steps_under_a_data_limit)
     mem_load_begin();
     ck_assert_ptr_nonnull(allocate(_i, 16 << 20));
     mem_load_end();
-    limit_data(400 << 20);
+    limit_data(RLIM_INFINITY);
     mem_load_begin();
+    limit_data(
+        400 << 20); /* Like strict overcommit, this limit is not known in advance. */
     for (int i = 0; i < 14; i++)
         ck_assert_ptr_nonnull(allocate(_i, 24 << 20));
     mem_load_end();
+}
+END_TEST
+
+/* A node maps the stacks of most threads after it has loaded its snapshot. */
+START_TEST(loading_leaves_a_limited_address_space_for_other_mappings)
+{
+    const struct rlimit limit = {400 << 20, 400 << 20};
+    ck_assert_int_eq(setrlimit(_i == 0 ? RLIMIT_DATA : RLIMIT_AS, &limit), 0);
+    mem_load_begin();
+    ck_assert_ptr_nonnull(mem_alloc(16 << 20));
+    mem_load_end();
+    ck_assert_ptr_ne(mmap(NULL, 200 << 20, PROT_READ | PROT_WRITE,
+                          MAP_PRIVATE | MAP_ANONYMOUS, -1, 0),
+                     MAP_FAILED);
 }
 END_TEST
 #endif
@@ -168,6 +185,8 @@ suite_mem(void)
     tcase_add_test(limits, overflowing_size_returns_null);
     tcase_add_loop_test(limits, loading_uses_smaller_heap_steps_under_a_data_limit, 0,
                         6);
+    tcase_add_loop_test(
+        limits, loading_leaves_a_limited_address_space_for_other_mappings, 0, 2);
     suite_add_tcase(suite, limits);
 #endif
     return suite;
