@@ -405,6 +405,9 @@ add_producer(struct import *x, const struct record_producer *producer)
         .type = RECORD_PRODUCER_SET, .queue = q->number, .producer = *producer};
     if (producer_find(q, uuid7_sequence(&producer->id)) != NULL)
         return FAILURE_IMPORT_DATA;
+    if (!memory_pool_allows(x->b, ACCOUNT_PRODUCERS, q->tenant->account,
+                            PRODUCER_COST_BYTES))
+        return FAILURE_NO_MEMORY;
     unsigned code = admit(x->b, q, PRODUCER_COST_BYTES, false);
     if (code != 0)
         return code;

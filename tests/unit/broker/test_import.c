@@ -318,6 +318,22 @@ START_TEST(an_import_waits_while_the_node_is_full)
 }
 END_TEST
 
+START_TEST(imported_producers_stay_within_their_pool)
+{
+    w->b->memory.budget_bytes = 32 * 100 * PRODUCER_COST_BYTES;
+    begin(&queue, 0);
+    for (uint16_t i = 1; i <= 200; i++)
+        import_frame_put(&queue.frames,
+                         &(struct import_frame){
+                             .type = IMPORT_PRODUCER,
+                             .producer = {id_of(i), 1, w->b->clock.time_ms, 4, 0}});
+    ck_assert_uint_eq(send_frames(&queue), 0);
+    world_commit(w);
+    ck_assert_uint_eq(w->state->producers, 90);
+    ck_assert_uint_eq(queue.progress.waits_for, FAILURE_NO_MEMORY);
+}
+END_TEST
+
 /* Sends a request, commits it, and returns the id in its successful reply. */
 static struct uuid
 id_in_reply(struct request *r)
@@ -492,6 +508,7 @@ suite_import(void)
         tc, the_note_about_an_unusable_dead_letter_queue_gives_the_reason, 0, 4);
     tcase_add_test(tc,
                    partial_frames_of_other_imports_are_discarded_at_the_memory_limit);
+    tcase_add_test(tc, imported_producers_stay_within_their_pool);
     tcase_add_loop_test(tc, an_import_waits_while_the_node_is_full, 0, 2);
     tcase_add_loop_test(tc, a_retry_of_an_imported_publish_is_a_duplicate, 0, 2);
     tcase_add_test(tc, a_topic_message_follows_the_imported_messages_after_a_failover);
