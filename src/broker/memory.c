@@ -30,7 +30,7 @@ static const struct need_limits {
 } needs[MEMORY_NEEDS] = {
     [MEMORY_SPARE] = {12, 4, 14, 10, true},
     [MEMORY_STORE] = {14, 9, 16, 10, true},
-    [MEMORY_DELIVER] = {14, 15, 16, 11, false},
+    [MEMORY_DELIVER] = {14, 15, 15, 11, false},
     [MEMORY_PROGRESS] = {15, 15, 16, 16, false},
     [MEMORY_DELETE] = {16, 0, 16, 16, false}, /* No tenant's share applies. */
 };

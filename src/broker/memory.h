@@ -39,7 +39,7 @@ enum memory_need {
     MEMORY_STORE,
     MEMORY_DELIVER, /* Stored messages for which a consumer is waiting. */
     /* Like MEMORY_DELIVER, for a queue that has nothing in flight and so cannot free memory
-     * without these messages. */
+     * without these messages. Only this need takes a small tenant's page-in beyond 15/16. */
     MEMORY_PROGRESS,
     MEMORY_DELETE, /* Stored messages that are paged in only to be deleted at once. */
     MEMORY_NEEDS

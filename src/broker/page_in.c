@@ -452,17 +452,19 @@ limits_of(const struct step *s,
         max_u64(g->leader.refused_bytes, message_max_cost_bytes(0, true));
     uint64_t allowed_bytes =
         pager_available(s->b, g, s->is_starved ? MEMORY_DELIVER : MEMORY_SPARE);
-    bool is_scarce = s->b->memory.has_pressure;
-    if (allowed_bytes < min_bytes && s->is_starved && s->q->counts.in_flight == 0) {
+    uint64_t max_bytes =
+        s->b->memory.has_pressure ? s->b->pager.limits.min_bytes : UINT64_MAX;
+    /* The reserve is only for the next message. A later one might have to wait for another segment,
+     * and its memory could then be missing for that segment's message. */
+    if (allowed_bytes < min_bytes && s->is_starved && s->q->counts.in_flight == 0 &&
+        g == backlog_first_due(s->q, backlog_stream_key(&g->stream), s->now_ms)) {
         allowed_bytes = pager_available(s->b, g, MEMORY_PROGRESS);
-        is_scarce = true;
+        max_bytes = 1;
     }
     if (allowed_bytes < min_bytes || fetch->quota_bytes == 0)
         return (struct page_in_limits){0, 0};
-    return (struct page_in_limits){
-        min_u64(fetch->quota_bytes,
-                is_scarce ? s->b->pager.limits.min_bytes : UINT64_MAX),
-        allowed_bytes};
+    return (struct page_in_limits){min_u64(fetch->quota_bytes, max_bytes),
+                                   allowed_bytes};
 }
 
 /* Pages in the data that the fetch has, within the limits, and starts its next read if it

@@ -215,6 +215,51 @@ START_TEST(idle_queues_give_up_their_first_messages_when_memory_is_short)
 }
 END_TEST
 
+/* Lets two keys lease all that they can get, which leaves only the reserve. */
+static void
+lease_all_memory(void)
+{
+    tenant_set_key(w, "FLOOD2", QUOTA_AUTO);
+    for (unsigned i = 0; i < 4; i++) {
+        create_queue(w, name_of(i).text);
+        for (unsigned k = 0; k < 120; k++, tick(1))
+            ck_assert_uint_eq(tenant_send(w, i < 2 ? "FLOOD" : "FLOOD2",
+                                          name_of(i).text, 20000, NULL),
+                              0);
+    }
+    for (unsigned i = 0; i < 4; i++)
+        while (lease(name_of(i).text, HOUR_SECS).lease != 0)
+            continue;
+}
+
+static void
+send_delayed(const char *key,
+             const char *queue,
+             unsigned count,
+             size_t body_bytes,
+             uint32_t delay_secs)
+{
+    news_set(&n, queue, SETTING_DELAY_SECS, delay_secs);
+    for (; count > 0; count--, tick(1))
+        ck_assert_uint_eq(tenant_send(w, key, queue, body_bytes, NULL), 0);
+}
+
+/* The large message is in the middle of the other segment's range. The messages behind it are read
+ * ahead first, and they can be neither delivered nor paged out. */
+START_TEST(read_ahead_leaves_a_small_tenant_the_memory_for_its_next_message)
+{
+    begin();
+    lease_all_memory();
+    send_delayed("QUIET", "quiet", 1, 100, 100);
+    send_delayed("QUIET", "quiet", 200, 100, 300);
+    send_delayed("QUIET", "quiet", 1, 30000, 200);
+    w->b->memory.budget_bytes = memory_used_bytes(w->b) / 19 * 20;
+    for (unsigned i = 0; i < 40; i++)
+        tick(10000);
+    ck_assert_uint_eq(drain("quiet"), 202);
+}
+END_TEST
+
 /* --- Failing consumers --- */
 
 START_TEST(histories_grow_within_the_budget)
@@ -548,6 +593,8 @@ suite_memory(void)
         tc, empty_queues_leave_memory_for_messages_and_for_the_queues_of_other_keys);
     tcase_add_test(tc, the_selectors_of_one_key_leave_memory_for_those_of_another);
     tcase_add_test(tc, sessions_without_messages_are_saved_only_within_their_pool);
+    tcase_add_test(tc,
+                   read_ahead_leaves_a_small_tenant_the_memory_for_its_next_message);
     suite_add_tcase(suite, tc);
     return suite;
 }
