@@ -55,7 +55,7 @@ rank_queue(struct broker *b, struct leader_queue *lq)
     uint64_t bytes = pageable_bytes(lq);
     if (list_is_linked(&pq->in_rank))
         list_remove(&pq->in_rank);
-    if (bytes >= pager_min_bytes(b) && bytes > 0) {
+    if (bytes >= pager_min_bytes(b, lq->queue) && bytes > 0) {
         uint64_t rank = min_u64(63 - (uint64_t)__builtin_clzll(bytes), PAGER_RANKS - 1);
         list_push_back(&p->ranks[rank], &pq->in_rank);
     }

@@ -56,7 +56,7 @@ static uint64_t
 min_selection_bytes(const struct selector *s)
 {
     return s->is_deep_only ? s->b->pager.limits.append_bytes
-                           : max_u64(pager_min_bytes(s->b), 1);
+                           : max_u64(pager_min_bytes(s->b, s->q), 1);
 }
 
 static struct backlog_segment *
@@ -258,7 +258,7 @@ front_takes(const struct selector *s,
 {
     if (pager_has_consumers(s->b, s->lq))
         return bytes < window_bytes + window_bytes / 8;
-    return bytes + message_cost_bytes(m) <= pager_min_bytes(s->b);
+    return bytes + message_cost_bytes(m) <= pager_min_bytes(s->b, s->q);
 }
 
 /* Returns the last of the messages that the queue will deliver next, or NULL. */

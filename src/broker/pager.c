@@ -88,9 +88,11 @@ pager_queue_fini(struct broker *b, struct leader_queue *lq)
 }
 
 uint64_t
-pager_min_bytes(const struct broker *b)
+pager_min_bytes(const struct broker *b, const struct queue *q)
 {
-    return memory_is_short(b) ? 0 : b->pager.limits.min_bytes;
+    uint64_t bytes = b->pager.limits.min_bytes;
+    return memory_is_short(b) ? min_u64(bytes, q->segments.count * SEGMENT_COST_BYTES)
+                              : bytes;
 }
 
 /* --- Consumers --- */

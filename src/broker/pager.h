@@ -147,9 +147,9 @@ void pager_queue_init(struct broker *b, struct leader_queue *lq);
 void pager_queue_fini(struct broker *b, struct leader_queue *lq);
 
 /* Returns the size of the smallest page-out, which is also the size of the messages that a queue
- * without consumers keeps resident. Returns 0 while memory is short, because the sum over all queues
- * has no other bound. */
-uint64_t pager_min_bytes(const struct broker *b);
+ * without consumers keeps resident. While memory is short, this is at most the memory of the queue's
+ * manifest. That bounds the sum over all queues, and still does not give each message a segment. */
+uint64_t pager_min_bytes(const struct broker *b, const struct queue *q);
 
 /* Returns the average size of the queue's messages, which is above 0. */
 uint64_t pager_average_bytes(const struct queue *q);

@@ -260,6 +260,16 @@ START_TEST(read_ahead_leaves_a_small_tenant_the_memory_for_its_next_message)
 }
 END_TEST
 
+START_TEST(a_shortage_does_not_give_each_delayed_message_a_segment)
+{
+    begin();
+    lease_all_memory();
+    for (unsigned i = 0; i < 400; i++)
+        send_delayed("QUIET", "quiet", 1, 100, 900 - 2 * i);
+    ck_assert_uint_lt(news_queue(&n, "quiet")->segments.count, 40);
+}
+END_TEST
+
 /* --- Failing consumers --- */
 
 START_TEST(histories_grow_within_the_budget)
@@ -595,6 +605,7 @@ suite_memory(void)
     tcase_add_test(tc, sessions_without_messages_are_saved_only_within_their_pool);
     tcase_add_test(tc,
                    read_ahead_leaves_a_small_tenant_the_memory_for_its_next_message);
+    tcase_add_test(tc, a_shortage_does_not_give_each_delayed_message_a_segment);
     suite_add_tcase(suite, tc);
     return suite;
 }
