@@ -172,10 +172,16 @@ admitted_bytes(const struct broker *b, const struct subscription *sub)
 {
     const struct queue *q = sub->queue;
     const struct tenant *t = q->tenant;
-    uint64_t bytes =
-        min(memory_available(b, MEMORY_SPARE, t->account, q), storage_quota_left(b, t));
-    if (!subscription_has_consumers(b, sub) || !subscription_is_short(b, sub))
+    uint64_t spare_bytes = memory_available(b, MEMORY_SPARE, t->account, q);
+    uint64_t bytes = min(spare_bytes, storage_quota_left(b, t));
+    if (!subscription_has_consumers(b, sub))
         return bytes;
+    /* Dead letters keep a subscription from urgent memory, but they do not feed its consumers. */
+    if (!subscription_is_short(b, sub))
+        return q->counts.messages > q->counts.dead
+                   ? bytes
+                   : max_u64(bytes,
+                             min(spare_bytes, storage_quota_left_to_deliver(b, t)));
     enum memory_need need =
         q->counts.in_flight + q->waiting.count == 0 ? MEMORY_PROGRESS : MEMORY_DELIVER;
     return max_u64(bytes, min(memory_available(b, need, t->account, q),

@@ -385,6 +385,26 @@ START_TEST(catch_up_of_many_subscriptions_is_admitted_and_reaches_each_consumer)
 }
 END_TEST
 
+START_TEST(dead_letters_do_not_stop_a_catch_up_at_its_quota)
+{
+    unsigned count = 0;
+    begin_with(16 * BUDGET_BYTES, 16 * BUDGET_BYTES);
+    tenant_set_key(w, "OWNER", QUOTA_BYTES);
+    subscribe_many("OWNER", 1, true);
+    news_set(&n, "q0", SETTING_MAX_DELIVERIES, 1);
+    send_to("news", 40, LARGE_BYTES);
+    broker_set_paused(w->b, news_subscription(&n, "q0"), false);
+    for (unsigned i = 0; i < 100 && count < 19; i++, tick(200)) {
+        struct api_receipt_handle handle = lease("q0", HOUR_SECS);
+        count += handle.lease != 0 && settle("q0", API_EXTEND, handle, 0) == 0;
+    }
+    ck_assert_uint_eq(news_queue(&n, "q0.dlq")->counts.messages, 19);
+    for (unsigned i = 0; i < 100; i++, tick(200))
+        count += drain("q0");
+    ck_assert_uint_eq(count, 40);
+}
+END_TEST
+
 /* If the replayed copy came first and was paged out, catch-up would add the same id again. The two
  * copies would then be merged. */
 START_TEST(a_replay_does_not_overtake_a_catch_up_that_waits_for_memory)
@@ -606,6 +626,7 @@ suite_memory(void)
     tcase_add_test(tc,
                    read_ahead_leaves_a_small_tenant_the_memory_for_its_next_message);
     tcase_add_test(tc, a_shortage_does_not_give_each_delayed_message_a_segment);
+    tcase_add_test(tc, dead_letters_do_not_stop_a_catch_up_at_its_quota);
     suite_add_tcase(suite, tc);
     return suite;
 }
