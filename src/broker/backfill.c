@@ -735,6 +735,8 @@ catch_up_update(struct broker *b, const struct subscription *sub)
         list_push_back(&lq->catch_ups, &catch_up->in_catch_ups);
     }
     catch_up->backfill.progress_ms = b->clock.time_ms;
+    catch_up->backfill.refused_bytes =
+        0; /* The cursor or the filter may have changed. */
     timer_set(b, &catch_up->timer, 0);
 }
 

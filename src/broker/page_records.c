@@ -67,6 +67,8 @@ add_page_in(struct broker *b,
         record.queue = q->number;
         record.page_in = builder->page;
         g->leader.used_ms = b->clock.time_ms;
+        if (!is_read_ahead) /* The record may take the refused message. */
+            g->leader.refused_bytes = 0;
         batch_begin(b, builder->count == g->left.messages); /* Invariant P6. */
         backlog_page_in(b->state, q, &record.page_in, on_resident, &arrival);
         batch_add(b, lq, &record);

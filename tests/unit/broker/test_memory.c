@@ -4,7 +4,9 @@
 #include "broker/memory.h"
 
 #include "broker/internal.h"
+#include "broker/operate.h"
 #include "queue/access.h"
+#include "queue/bulk.h"
 #include "queue/message_history.h"
 #include "queue/subscription.h"
 #include "rpc/transaction.h"
@@ -270,6 +272,24 @@ START_TEST(a_shortage_does_not_give_each_delayed_message_a_segment)
 }
 END_TEST
 
+START_TEST(page_in_continues_when_the_refused_message_is_deleted)
+{
+    begin();
+    ck_assert_uint_eq(tenant_send(w, "QUIET", "quiet", 3 * LARGE_BYTES, NULL), 0);
+    struct uuid large = waiting_first(news_queue(&n, "quiet"))->id;
+    send_delayed("QUIET", "quiet", 10, 100, 0);
+    lease_all_memory();
+    ck_assert_uint_eq(drain("quiet"), 0);
+    struct bulk purge = {.states = BULK_STATE_WAITING, .has_last = true, .last = large};
+    struct bulk_result result;
+    while (broker_bulk(w->b, slice_from_text("quiet"), &purge, false, &result) ==
+           ST_AGAIN)
+        tick(1);
+    ck_assert_uint_eq(result.count, 1);
+    ck_assert_uint_eq(drain("quiet"), 10);
+}
+END_TEST
+
 /* --- Failing consumers --- */
 
 START_TEST(histories_grow_within_the_budget)
@@ -402,6 +422,31 @@ START_TEST(dead_letters_do_not_stop_a_catch_up_at_its_quota)
     for (unsigned i = 0; i < 100; i++, tick(200))
         count += drain("q0");
     ck_assert_uint_eq(count, 40);
+}
+END_TEST
+
+START_TEST(a_catch_up_continues_when_its_filter_skips_the_refused_message)
+{
+    struct subscription_options options = {.form = FORM_NATIVE};
+    unsigned count = 0;
+    begin();
+    ck_assert_uint_eq(news_create_topic(&n), 0);
+    ck_assert_uint_eq(
+        broker_bind(w->b, news_queue(&n, "news"), slice_from_text("demo"), &options, 0),
+        0);
+    broker_set_paused(w->b, news_subscription(&n, "demo"), true);
+    ck_assert_uint_eq(news_publish(&n, "large", "", 3 * LARGE_BYTES), 0);
+    ck_assert_uint_eq(news_publish(&n, "small", "", 100), 0);
+    world_commit(w);
+    world_drain(w);
+    lease_all_memory();
+    broker_set_paused(w->b, news_subscription(&n, "demo"), false);
+    for (unsigned i = 0; i < 10; i++, tick(200))
+        ck_assert_uint_eq(drain("demo"), 0);
+    ck_assert_uint_eq(news_set_filter(&n, (struct filter){"small", ""}), 0);
+    for (unsigned i = 0; i < 10; i++, tick(200))
+        count += drain("demo");
+    ck_assert_uint_eq(count, 1);
 }
 END_TEST
 
@@ -627,6 +672,8 @@ suite_memory(void)
                    read_ahead_leaves_a_small_tenant_the_memory_for_its_next_message);
     tcase_add_test(tc, a_shortage_does_not_give_each_delayed_message_a_segment);
     tcase_add_test(tc, dead_letters_do_not_stop_a_catch_up_at_its_quota);
+    tcase_add_test(tc, page_in_continues_when_the_refused_message_is_deleted);
+    tcase_add_test(tc, a_catch_up_continues_when_its_filter_skips_the_refused_message);
     suite_add_tcase(suite, tc);
     return suite;
 }
