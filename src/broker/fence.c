@@ -254,6 +254,10 @@ broker_finish_move(struct broker *b, const struct fence_group *group)
     assert(b->is_leading && group->count > 0);
     if (!operate_has_queue_ids(b, group->count))
         return ST_RANGE;
+    /* The deleted queues keep their memory until the deletion has committed. */
+    if (memory_available(b, MEMORY_DELETE, 0, NULL) <
+        (uint64_t)group->count * QUEUE_COST_BYTES)
+        return ST_NOMEM;
     struct queue_fence fence = group->members[0]->fence;
     char(*names)[STORED_NAME_BYTES + 1] = mem_calloc(group->count, sizeof *names);
     fence.phase = FENCE_MOVED;

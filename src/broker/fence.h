@@ -78,7 +78,8 @@ bool fence_is_settled(const struct queue *q);
 /* Deletes the members of the group, and creates an empty placeholder in the phase FENCE_MOVED
  * under each name. A placeholder keeps clients that still connect to this cluster from creating a
  * new queue. The group's pointers are invalid afterwards. A reply must wait for broker_barrier().
- * Returns ST_RANGE, and changes nothing, if the cluster has run out of queue numbers. */
+ * Returns ST_RANGE, and changes nothing, if the cluster has run out of queue numbers. Returns
+ * ST_NOMEM, and changes nothing, if there is no memory for the placeholders. */
 enum status broker_finish_move(struct broker *b,
                                const struct fence_group *group) MUST_USE;
 

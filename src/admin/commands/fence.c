@@ -248,9 +248,12 @@ advance(struct command *command,
         fence_members(s, &fence.move, group);
     if (error == NULL && fence.phase == FENCE_COMMITTED && !is_settled(group))
         error = "some of its messages are not yet in the log";
-    if (error == NULL && fence.phase == FENCE_MOVED &&
-        broker_finish_move(b, group) != ST_OK)
-        error = "the cluster has run out of queue numbers";
+    enum status status = error == NULL && fence.phase == FENCE_MOVED
+                             ? broker_finish_move(b, group)
+                             : ST_OK;
+    if (status != ST_OK)
+        error = status == ST_NOMEM ? "the leader's memory is full"
+                                   : "the cluster has run out of queue numbers";
     if (error != NULL) {
         command_refuse(command, FAILURE_NOT_NOW,
                        "cannot change the fence of %s from %s to %s: %s", q->name,

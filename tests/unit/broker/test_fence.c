@@ -1,5 +1,6 @@
 /* Tests which queues can move to another cluster together (broker/fence.h). */
 #include "broker/fence.h"
+#include "broker/internal.h"
 #include "tests/unit/broker/news.h"
 #include "tests/unit/broker/suites.h"
 
@@ -99,6 +100,9 @@ START_TEST(the_largest_group_moves_and_a_larger_one_is_rejected)
         set_phase(1, phase);
     fence_members(w->state, &world_queue(w)->fence.move, &group);
     ck_assert_uint_eq(group.count, FENCE_GROUP_MAX);
+    memory_init(&w->b->memory, memory_used_bytes(w->b) + QUEUE_COST_BYTES);
+    ck_assert_int_eq(broker_finish_move(w->b, &group), ST_NOMEM);
+    memory_init(&w->b->memory, 0);
     ck_assert_int_eq(broker_finish_move(w->b, &group), ST_OK);
     bool is_sync;
     ck_assert_ptr_nonnull(world_submit(w, &is_sync));
