@@ -609,6 +609,8 @@ backfill_waits_for(const struct broker *b, const struct backfill *f)
         return "disk space";
     if (has_full_dlq(b, f->lq->queue))
         return "a redrive or purge: the dead-letter queue is full";
+    if (f->is_ahead)
+        return "the subscription, which is catching up";
     if (f->is_full)
         return "a consumer: the subscription is full";
     if (f->lacks_memory)
@@ -674,8 +676,8 @@ backfill_replay(struct broker *b,
     if (ready > 0)
         step.capacity.bytes = min(
             step.capacity.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
-    step.may_read = step.is_dry || (has_capacity(step.capacity) &&
-                                    !is_ahead_of_catch_up(sub, step.cursor));
+    f->is_ahead = !step.is_dry && is_ahead_of_catch_up(sub, step.cursor);
+    step.may_read = step.is_dry || (has_capacity(step.capacity) && !f->is_ahead);
     uint64_t pause_ms = advance(b, f, &step);
     return (struct backfill_result){step.is_past, 0, step.count, pause_ms};
 }
@@ -735,8 +737,8 @@ catch_up_update(struct broker *b, const struct subscription *sub)
         list_push_back(&lq->catch_ups, &catch_up->in_catch_ups);
     }
     catch_up->backfill.progress_ms = b->clock.time_ms;
-    catch_up->backfill.refused_bytes =
-        0; /* The cursor or the filter may have changed. */
+    /* The cursor or the filter may have changed. */
+    catch_up->backfill.refused_bytes = 0;
     timer_set(b, &catch_up->timer, 0);
 }
 

@@ -42,6 +42,7 @@ struct backfill {
     /* The memory that the next message needs, if it was not admitted. Otherwise 0. */
     uint64_t refused_bytes;
     bool lacks_memory; /* True if the last step was not admitted. */
+    bool is_ahead;     /* True if a replay waited for the catch-up at the last step. */
     bool is_suspect;
     bool is_full; /* True if the subscription was full at the last step. */
     /* The id of the next message to copy if the subscription still contains a message

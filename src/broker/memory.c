@@ -23,16 +23,19 @@ static const struct need_limits {
     /* A tenant may use this multiple of the memory that remains free below the ceiling. */
     uint8_t multiple;
     uint8_t small_ceiling; /* The ceiling for a small tenant. */
+    /* Above that ceiling, a tenant may use 1/last_divisor of the memory that remains free. If this
+     * is 0, the need gets nothing there. */
+    uint8_t last_divisor;
     /* The ceiling for one queue without max-messages-memory, so that it cannot stop the other
      * queues of its tenant. */
     uint8_t queue_ceiling;
     bool stops_under_pressure;
 } needs[MEMORY_NEEDS] = {
-    [MEMORY_SPARE] = {12, 4, 14, 10, true},
-    [MEMORY_STORE] = {14, 9, 16, 10, true},
-    [MEMORY_DELIVER] = {14, 15, 15, 11, false},
-    [MEMORY_PROGRESS] = {15, 15, 16, 16, false},
-    [MEMORY_DELETE] = {16, 0, 16, 16, false}, /* No tenant's share applies. */
+    [MEMORY_SPARE] = {12, 4, 14, 0, 10, true},
+    [MEMORY_STORE] = {14, 9, 15, 32, 10, true},
+    [MEMORY_DELIVER] = {14, 15, 15, 0, 11, false},
+    [MEMORY_PROGRESS] = {15, 15, 15, 4, 16, false},
+    [MEMORY_DELETE] = {16, 0, 16, 0, 16, false}, /* No tenant's share applies. */
 };
 
 /* A pool may use 1/divisor of the budget, but no more than max_bytes. */
@@ -116,22 +119,29 @@ growth_bytes(uint64_t own_bytes,
            (numerator + denominator);
 }
 
+static uint64_t
+free_below(const struct broker *b, unsigned ceiling)
+{
+    return excess_u64(sixteenths(b, ceiling), memory_used_bytes(b));
+}
+
 /* Returns how much more a tenant that uses own_bytes may take. */
 static uint64_t
 share_left_bytes(const struct broker *b, enum memory_need need, uint64_t own_bytes)
 {
     const struct need_limits *limits = &needs[need];
-    uint64_t used_bytes = memory_used_bytes(b);
-    uint64_t free_bytes = excess_u64(sixteenths(b, limits->ceiling), used_bytes);
     if (limits->stops_under_pressure && b->memory.has_pressure)
         return 0;
     if (limits->multiple == 0)
-        return free_bytes;
-    return max_u64(
-        growth_bytes(own_bytes, free_bytes, limits->multiple, 1),
-        growth_bytes(own_bytes,
-                     excess_u64(sixteenths(b, limits->small_ceiling), used_bytes), 1,
+        return free_below(b, limits->ceiling);
+    uint64_t bytes = max_u64(
+        growth_bytes(own_bytes, free_below(b, limits->ceiling), limits->multiple, 1),
+        growth_bytes(own_bytes, free_below(b, limits->small_ceiling), 1,
                      SMALL_DIVISOR));
+    return limits->last_divisor == 0
+               ? bytes
+               : max_u64(bytes, growth_bytes(own_bytes, free_below(b, 16), 1,
+                                             limits->last_divisor));
 }
 
 static const struct account *

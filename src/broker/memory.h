@@ -10,8 +10,8 @@
  *   0                              3/4        7/8       15/16          1
  *   ├── SPARE ──────────────────────┤          │          │            │
  *   ├── STORE, DELIVER ────────────────────────┤          │            │
- *   ├── PROGRESS ─────────────────────────────────────────┤            │
- *   ├── DELETE, and tenants that use little ───────────────────────────┤
+ *   ├── PROGRESS, and small tenants ──────────────────────┤            │
+ *   ├── DELETE, PROGRESS of small tenants, STORE of the smallest ──────┤
  *                                              └────── the reserve ────┘
  *
  * Objects that cannot be paged out also belong to a pool, which has a limit of its own and is

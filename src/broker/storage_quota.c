@@ -27,7 +27,8 @@ storage_quota_left_to_deliver(const struct broker *b, const struct tenant *t)
         return UINT64_MAX;
     /* Another tenant may have published a message that is larger than this tenant's quota. */
     uint64_t max_bytes = limit + max_u64(limit / 4, LIMIT_ENTRY_BYTES);
-    return excess_u64(max_bytes, account_memory_bytes(account_of(b, t)));
+    const struct account *a = account_of(b, t);
+    return excess_u64(max_bytes, account_memory_bytes(a) + a->bytes[ACCOUNT_BACKLOG]);
 }
 
 unsigned

@@ -19,9 +19,9 @@ struct broker;
 /* Returns how many more bytes the tenant may store, or UINT64_MAX if its quota is not a number. */
 uint64_t storage_quota_left(const struct broker *b, const struct tenant *t);
 
-/* Works like storage_quota_left() for archived messages that a consumer is waiting for. The tenant
- * can free its stored bytes only by consuming them, so the quota then limits only its memory, and
- * may be exceeded by a quarter or by the largest possible message. */
+/* Works like storage_quota_left() for archived messages that a consumer is waiting for. An archive
+ * can be trimmed only after it was read, so the tenant's archives do not count here. The quota may
+ * also be exceeded by a quarter, or by the largest possible message. */
 uint64_t storage_quota_left_to_deliver(const struct broker *b, const struct tenant *t);
 
 /* Returns 0 if the tenant's share of the disk has space for durable messages of cost_bytes in q.

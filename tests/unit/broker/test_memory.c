@@ -290,6 +290,24 @@ START_TEST(page_in_continues_when_the_refused_message_is_deleted)
 }
 END_TEST
 
+START_TEST(many_publishers_in_turn_leave_memory_for_page_in)
+{
+    begin();
+    send_to("demo", 30, LARGE_BYTES / 10);
+    create_queue(w, "other");
+    for (unsigned i = 0; i < 30; i++) {
+        tenant_set_key(w, name_of(i).text, QUOTA_AUTO);
+        /* Messages in flight stay resident. */
+        const char *queue = i == 0 ? "quiet" : "other";
+        while (tenant_send(w, name_of(i).text, queue, 4000, NULL) == 0)
+            ck_assert_uint_ne(lease(queue, HOUR_SECS).lease, 0);
+    }
+    ck_assert_uint_gt(memory_used_bytes(w->b), BUDGET_BYTES / 16 * 15);
+    ck_assert_uint_gt(world_queue(w)->counts.paged, 0);
+    ck_assert_uint_eq(drain("demo"), 30);
+}
+END_TEST
+
 /* --- Failing consumers --- */
 
 START_TEST(histories_grow_within_the_budget)
@@ -654,6 +672,7 @@ suite_memory(void)
     tcase_add_test(tc, one_message_in_flight_in_each_queue_stays_within_the_budget);
     tcase_add_test(tc, old_handles_page_in_only_what_is_admitted);
     tcase_add_test(tc, idle_queues_give_up_their_first_messages_when_memory_is_short);
+    tcase_add_test(tc, many_publishers_in_turn_leave_memory_for_page_in);
     tcase_add_test(tc, histories_grow_within_the_budget);
     tcase_add_test(tc,
                    failed_messages_are_paged_out_into_the_space_that_page_in_has_freed);
