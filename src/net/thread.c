@@ -21,6 +21,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <signal.h>
+#include <string.h>
 #include <unistd.h>
 
 /* Under memory pressure, the output budget is divided by this number. */
@@ -211,7 +212,11 @@ thread_start(struct worker *w, struct acceptor *acceptor)
     w->acceptor = acceptor;
     if (acceptor != NULL && acceptor_start(acceptor, w) != ST_OK)
         return ST_IO;
-    return create(w) == 0 ? ST_OK : ST_IO;
+    result = create(w);
+    if (result != 0)
+        log_event(LOG_ERROR, "node.no_thread", "name=network detail=%s",
+                  log_quote(strerror(result)));
+    return result == 0 ? ST_OK : ST_IO;
 }
 
 void

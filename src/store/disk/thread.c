@@ -104,12 +104,15 @@ start(struct store_thread *t)
     sigset_t before;
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    bool is_started = pthread_create(&t->thread, NULL, run, t) == 0;
+    int result = pthread_create(&t->thread, NULL, run, t);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (is_started)
+    if (result != 0)
+        log_event(LOG_ERROR, "node.no_thread", "name=store detail=%s",
+                  log_quote(strerror(result)));
+    else
         (void)pthread_setname_np(t->thread, t->kind == STORE_ARCHIVE ? "hf-archive"
                                                                      : "hf-backlog");
-    return is_started;
+    return result == 0;
 }
 
 enum status
