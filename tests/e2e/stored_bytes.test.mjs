@@ -22,14 +22,18 @@ function setUp(cluster) {
 const send = (cluster, key, QueueUrl, bytes) =>
   HttpConnection.once(cluster.info.nodes[0].sqs, sqsRequest(key, "SendMessage", { QueueUrl, MessageBody: "x".repeat(bytes) }));
 
-function assertOverQuota(response) {
-  assert.match(outcome(response), /RequestThrottled/, response.text);
-  assert.match(response.text, /max-stored-bytes/);
+const OVER_QUOTA = { error: /RequestThrottled/, text: /max-stored-bytes/ };
+const MEMORY_SHARE = { error: /RequestThrottled/, text: /share of the node's memory/ };
+const DISK_SHARE = { error: /ServiceUnavailable/, text: /out of disk space/ };
+
+function assertRejected(response, expected) {
+  assert.match(outcome(response), expected.error, response.text);
+  assert.match(response.text, expected.text);
 }
 
 /** Publishes with smaller and smaller messages until each size is rejected. The quiet key publishes all the time. Returns
  * the bytes that were accepted from the flooder. */
-async function flood(cluster, flooder, quiet, maxBytes) {
+async function flood(cluster, flooder, quiet, maxBytes, expected) {
   let accepted = 0;
   for (const bytes of [1000000, 50000]) {
     for (let i = 0; ; i++) {
@@ -37,7 +41,7 @@ async function flood(cluster, flooder, quiet, maxBytes) {
       const response = await send(cluster, flooder, FLOODED[i % FLOODED.length], bytes);
       assert.equal(outcome(await send(cluster, quiet, "quiet", 1000)), "200");
       if (response.status !== 200) {
-        assertOverQuota(response);
+        assertRejected(response, expected);
         break;
       }
       accepted += bytes;
@@ -53,7 +57,7 @@ test("a key that fills the memory is rejected, also after a restart, and another
   const cluster = await Cluster.up({ nodes: 1, set: { "resident-bytes": 0 }, dataKiB: 640 << 10 });
   t.after(() => cluster.down());
   const [flooder, quiet] = setUp(cluster);
-  const accepted = await flood(cluster, flooder, quiet, messagesBytes);
+  const accepted = await flood(cluster, flooder, quiet, messagesBytes, MEMORY_SHARE);
   assert.ok(accepted > 0.75 * messagesBytes, `the flooder got only ${accepted} bytes`);
   assert.equal(outcome(await send(cluster, quiet, "shared", 1000)), "200");
 
@@ -61,7 +65,7 @@ test("a key that fills the memory is rejected, also after a restart, and another
   cluster.run("stop", "1");
   cluster.run("start", "1");
   await until(async () => (await send(cluster, quiet, "shared", 1000)).status === 200);
-  assertOverQuota(await send(cluster, flooder, "quiet", 1));
+  assertRejected(await send(cluster, flooder, "quiet", 1), OVER_QUOTA);
   cluster.ctl(1, "queue", "delete", "flood-1", "--yes");
   await until(async () => (await send(cluster, flooder, "quiet", 1)).status === 200);
 });
@@ -83,7 +87,7 @@ test("a key that fills the disk is rejected, and another key is not", async (t) 
   });
   cluster = await Cluster.up({ nodes: 1, set: { "resident-bytes": 4 * MIB, "snapshot-min-bytes": 8 * MIB }, under: disk });
   const [flooder, quiet] = setUp(cluster);
-  const accepted = await flood(cluster, flooder, quiet, DISK_BYTES);
+  const accepted = await flood(cluster, flooder, quiet, DISK_BYTES, DISK_SHARE);
   // A third of so small a disk is kept free, and the Raft log needs part of the rest.
   assert.ok(accepted > DISK_BYTES / 5, `the flooder got only ${accepted} bytes`);
   for (const queue of FLOODED) cluster.ctl(1, "queue", "delete", queue, "--yes");
