@@ -4,6 +4,7 @@
 
 #include "broker/access.h"
 #include "broker/quota.h"
+#include "broker/work.h"
 
 #include <string.h>
 
@@ -55,6 +56,8 @@ caller_admit(struct command *command, const struct command_permission *needed)
 bool
 caller_has(const struct command *command, uint8_t permissions, const char *name)
 {
+    /* Every listing calls this for each queue, also for those that it omits. */
+    work_charge(replica_broker(command->node->replica), WORK_VISIT_STEPS);
     return command->caller == NULL ||
            access_allows(replica_state(command->node->replica), command->caller, name,
                          permissions);

@@ -1,5 +1,5 @@
-/* Routes admin commands. A pending command is in one of four lists: deferred until
- * leadership is settled, waiting for a batch or reply, waiting for a scan, or forwarded to
+/* Routes admin commands. A pending command is in one of five lists: deferred until
+ * leadership is settled, waiting for the work budget (broker/work.h), waiting for a batch or reply, waiting for a scan, or forwarded to
  * another node. */
 #include "admin/dispatch.h"
 
@@ -11,16 +11,20 @@
 #include "base/mem.h"
 #include "broker/audit.h"
 #include "broker/scan.h"
+#include "broker/work.h"
 #include "protocol/websocket/reply.h"
 
 #include <assert.h>
 #include <string.h>
 
-#define REPLY_MAX_BYTES (LIMIT_FRAME_BYTES - 64)
+#define REPLY_MAX_BYTES  (LIMIT_FRAME_BYTES - 64)
 /* A command that waits for a scan of paged-out messages (broker/scan.h) fails this long
  * before its deadline. If another node has forwarded the command, the error then
  * reaches that node before it times out. */
-#define SCAN_MARGIN_MS  1000
+#define SCAN_MARGIN_MS   1000
+/* The costs of one step of a command, and of formatting one byte of its reply. */
+#define COMMAND_STEPS    (16 * WORK_DECISION_STEPS)
+#define REPLY_BYTE_STEPS 2
 
 /* The return address of a command that another node has forwarded here. */
 struct command_sender {
@@ -36,6 +40,7 @@ dispatcher_init(struct dispatcher *e, struct node *n)
 {
     e->node = n;
     list_init(&e->deferred);
+    list_init(&e->over_budget);
     list_init(&e->waiting);
     list_init(&e->scanning);
     list_init(&e->forwarded);
@@ -117,12 +122,21 @@ act(struct command *command, void (*step_cb)(struct command *command))
 {
     struct broker *b = replica_broker(command->node->replica);
     broker_set_actor(b, &command->actor);
+    work_start(b, WORK_COMMANDS, "admin-command");
+    work_charge(b, COMMAND_STEPS);
     step_cb(command);
+    work_stop(b);
     broker_set_actor(b, NULL);
 }
 
-void
-dispatcher_run(struct dispatcher *e, struct command *command)
+static bool
+has_budget(const struct dispatcher *e)
+{
+    return work_may_start(replica_broker(e->node->replica), WORK_COMMANDS);
+}
+
+static void
+route(struct dispatcher *e, struct command *command)
 {
     struct node *n = e->node;
     struct replica_status status;
@@ -149,6 +163,18 @@ dispatcher_run(struct dispatcher *e, struct command *command)
         command_fail(
             command, EXIT_NO_LEADER,
             "there is no leader: a quorum of nodes must be running and connected");
+}
+
+/* The commands of the control socket never wait behind those of tenants. */
+void
+dispatcher_run(struct dispatcher *e, struct command *command)
+{
+    bool is_tenant = command->login != NULL || command->own_queue != NULL;
+    if (is_tenant && broker_is_leading(replica_broker(e->node->replica)) &&
+        (!has_budget(e) || !list_is_empty(&e->over_budget)))
+        list_push_back(&e->over_budget, &command->link);
+    else
+        route(e, command);
 }
 
 void
@@ -224,6 +250,8 @@ void
 command_wait_batch(struct command *command, uint64_t batch)
 {
     struct node *n = command->node;
+    work_charge(replica_broker(n->replica),
+                REPLY_BYTE_STEPS * (command->json.size + command->text.size));
     command->batch = batch;
     command->lead_count = replica_lead_count(n->replica);
     list_push_back(&control_dispatcher(n->control)->waiting, &command->link);
@@ -315,17 +343,33 @@ tick_deferred(struct dispatcher *e, uint64_t now_ms)
     }
 }
 
-/* Completes a command whose batch has committed, or runs its next step. */
+/* Each list of commands gets one turn in every iteration, even if another has used the budget. */
 static void
-on_batch_committed(struct command *command)
+tick_over_budget(struct dispatcher *e, uint64_t now_ms)
 {
-    if (command->then_cb == NULL) {
-        command_done(command);
-        return;
+    struct list_node *node;
+    while ((node = list_pop_front(&e->over_budget)) != NULL) {
+        struct command *command = CONTAINER_OF(node, struct command, link);
+        if (now_ms + SCAN_MARGIN_MS >= command->deadline_ms)
+            command_fail(command, EXIT_NO_LEADER,
+                         "the command was not run, because the leader is busy with "
+                         "other commands: try again");
+        else
+            route(e, command);
+        if (!has_budget(e))
+            break;
     }
+}
+
+/* Runs the next step of a command whose batch has committed. Returns true if the work budget allows
+ * another step. */
+static bool
+continue_command(const struct dispatcher *e, struct command *command)
+{
     list_remove(&command->link);
     if (caller_recheck(command))
         act(command, command->then_cb);
+    return has_budget(e);
 }
 
 void
@@ -346,16 +390,16 @@ dispatcher_handle_reply(struct dispatcher *e, const struct request *r)
 static void
 tick_waiting(struct dispatcher *e, uint64_t now_ms)
 {
-    bool is_moving = replica_is_transferring(e->node->replica);
+    /* No command can take its next step during a leadership transfer. */
+    bool must_pause = replica_is_transferring(e->node->replica);
     LIST_FOREACH_SAFE (node, &e->waiting) {
         struct command *command = CONTAINER_OF(node, struct command, link);
         enum status st =
             replica_batch_status(e->node->replica, command->lead_count, command->batch);
-        if (st == ST_OK && command->then_cb != NULL && is_moving)
-            /* The next step cannot start during a leadership transfer. */
-            (void)is_late(command, now_ms);
-        else if (st == ST_OK)
-            on_batch_committed(command);
+        if (st == ST_OK && command->then_cb == NULL)
+            command_done(command);
+        else if (st == ST_OK && !must_pause)
+            must_pause = !continue_command(e, command);
         else if (st == ST_CLOSED)
             command_fail(command, EXIT_NO_LEADER,
                          "leadership was lost during the command, so its outcome is "
@@ -392,6 +436,8 @@ tick_scanning(struct dispatcher *e, uint64_t now_ms)
         } else if (caller_recheck(command)) {
             command->then_cb = NULL;
             act(command, retry_cb);
+            if (!has_budget(e))
+                break;
         }
     }
 }
@@ -449,6 +495,7 @@ dispatcher_tick(struct dispatcher *e, uint64_t now_ms)
     tick_deferred(e, now_ms);
     tick_scanning(e, now_ms);
     tick_waiting(e, now_ms);
+    tick_over_budget(e, now_ms);
     tick_forwarded(e, now_ms);
 }
 
@@ -465,6 +512,7 @@ void
 dispatcher_end(struct dispatcher *e)
 {
     fail_all(&e->deferred);
+    fail_all(&e->over_budget);
     fail_all(&e->waiting);
     fail_all(&e->scanning);
     fail_all(&e->forwarded);

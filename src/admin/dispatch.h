@@ -11,6 +11,8 @@ struct dispatcher {
     struct node *node;
     /* Commands that cannot start until a leadership change ends. */
     struct list deferred;
+    struct list
+        over_budget; /* Commands that wait for the work budget, in order of arrival. */
     struct list waiting;   /* Commands that wait for a batch or a broker reply. */
     struct list scanning;  /* Commands whose scan must be repeated. */
     struct list forwarded; /* Commands that another node is running. */

@@ -54,7 +54,7 @@ ack_timeouts_reschedule(struct broker *b, struct leader_queue *lq)
 void
 ack_timeout_start(struct broker *b, struct leader_queue *lq)
 {
-    if (!heap_is_linked(&lq->timers[TIMER_ACKS].node))
+    if (!timer_is_set(&lq->timers[TIMER_ACKS]))
         timer_set(b, &lq->timers[TIMER_ACKS], b->clock.time_ms + timeout_ms(lq));
 }
 
@@ -131,7 +131,7 @@ time_out(struct broker *b, struct consumer *consumer, struct message *m)
     if (receiver != NULL)
         admin_notify(b, receiver, &id, REVOKED_TIMED_OUT, required_batch);
     consumer_move_back(consumer);
-    b->released++;
+    work_charge(b, WORK_DECISION_STEPS);
 }
 
 /* Handles the consumer's overdue messages. Returns the deadline of the first remaining one, or
@@ -143,7 +143,7 @@ expire_consumer(struct broker *b, struct consumer *consumer)
     while ((first = list_first(&consumer->session->unacked)) != NULL) {
         struct message *m = CONTAINER_OF(first, struct message, in_unacked);
         uint64_t deadline_ms = m->delivered_ms + timeout_ms(consumer->lq);
-        if (deadline_ms > b->clock.time_ms || b->released >= TICK_RELEASES_MAX)
+        if (deadline_ms > b->clock.time_ms || !work_may_continue(b))
             return deadline_ms;
         time_out(b, consumer, m);
         consumer_update(b, consumer);
@@ -161,6 +161,7 @@ ack_timeouts_expire(struct broker *b, struct leader_queue *lq)
         next_ms = min_u64(
             next_ms, expire_consumer(b, consumer_of(CONTAINER_OF(n, struct session,
                                                                  in_session_order))));
+    work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
     if (next_ms > now_ms && next_ms < now_ms + SCAN_INTERVAL_MS)
         next_ms = now_ms + SCAN_INTERVAL_MS;
     if (next_ms != UINT64_MAX)

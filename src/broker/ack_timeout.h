@@ -31,7 +31,7 @@ void ack_timeouts_reschedule(struct broker *b, struct leader_queue *lq);
  * must not be 0. */
 void ack_timeout_start(struct broker *b, struct leader_queue *lq);
 
-/* Requeues or dead-letters the overdue messages, up to TICK_RELEASES_MAX per iteration, and
+/* Requeues or dead-letters the overdue messages until the current turn ends, and
  * notifies their consumers. The caller must call dispatch(). */
 void ack_timeouts_expire(struct broker *b, struct leader_queue *lq);
 

@@ -26,15 +26,13 @@ api_refuse(struct broker *b, struct api_request *request, unsigned code)
     api_reply(b, request, batch_barrier(b));
 }
 
-/* This function expires leases only if the earliest one ends in the current
- * millisecond, as a zero-length lease does. A lease that ended earlier can remain only
- * because this iteration has already expired TICK_LEASES_MAX leases, so it is left to
- * the lease timer. */
+/* The lease timer may still be waiting for its turn, and a zero-length lease ends before that timer
+ * is due. */
 void
 api_catch_up(struct broker *b, struct leader_queue *lq)
 {
     const struct message *first = leased_first(lq->queue);
-    if (first != NULL && first->until_ms == b->clock.time_ms) {
+    if (first != NULL && first->until_ms <= b->clock.time_ms) {
         leases_expire(b, lq);
         dispatch(b, lq);
     }

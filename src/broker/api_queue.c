@@ -361,6 +361,7 @@ list(struct broker *b, const struct queue *source_of, struct api_request *reques
         q = next;
     for (; q != NULL && next != NULL && begins_with(q->name, prefix);
          q = state_queue_next(q)) {
+        work_charge(b, WORK_VISIT_STEPS);
         if (!is_listed(b->state, request, q, source_of))
             continue;
         request->has_more = left == 0;

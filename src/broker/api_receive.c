@@ -154,14 +154,16 @@ lease_messages(struct broker *b, const struct queue *q, struct api_request *requ
  * `after` is NULL. Visits at most *left messages, and subtracts their number from
  * *left. */
 static const struct message *
-next_visible(const struct queue *q,
+next_visible(const struct broker *b,
+             const struct queue *q,
              const struct message *after,
-             uint64_t now_ms,
              unsigned *left)
 {
+    uint64_t now_ms = b->clock.time_ms;
     const struct message *m = after;
     while (*left > 0 && (m = waiting_due(q, m, now_ms)) != NULL) {
         --*left;
+        work_charge(b, WORK_VISIT_STEPS);
         if (q->counts.paged == 0)
             return m;
         if (backlog_precedes(backlog_first_due(q, slice_of(NULL, 0), now_ms), m))
@@ -177,8 +179,7 @@ peek_messages(struct broker *b, const struct queue *q, struct api_request *reque
 {
     const struct message *m = NULL;
     unsigned left = LIMIT_BULK_MESSAGES;
-    while (has_reply_space(request) &&
-           (m = next_visible(q, m, b->clock.time_ms, &left)) != NULL)
+    while (has_reply_space(request) && (m = next_visible(b, q, m, &left)) != NULL)
         if (!message_is_expired(m, b->clock.time_ms))
             describe(b, m, &request->messages[request->message_count++]);
     return batch_barrier(b);
@@ -293,6 +294,7 @@ poll_begin(struct broker *b,
     poll->tenant->usage[QUOTA_LONG_POLLS] += !poll->is_short;
     poll->timer.kind = TIMER_POLL;
     poll->timer.owner = poll;
+    poll->timer.tenant = poll->tenant;
     map_insert(&b->polls, &poll->in_polls, map_hash_u64(request->rpc.conn));
     list_push_back(origin_is_paused(b, request->rpc.origin) ? &lq->paused_polls : list,
                    &poll->in_leader_queue);
@@ -449,14 +451,13 @@ must_wait_for_resume(const struct queue *q, const struct api_request *request)
 static bool
 has_any(struct broker *b, const struct queue *q, const struct api_request *request)
 {
-    uint64_t now_ms = b->clock.time_ms;
     unsigned left = LIMIT_BULK_MESSAGES;
     if (must_wait_for_resume(q, request))
         return false;
     if ((request->flags & API_BROWSES) != 0)
         return q->counts.messages > q->counts.dead;
     return (request->operation == API_PEEK
-                ? next_visible(q, NULL, now_ms, &left)
+                ? next_visible(b, q, NULL, &left)
                 : expiry_next_ready(b, leader_queue_of(q), NULL)) != NULL;
 }
 
@@ -473,7 +474,7 @@ can_fill_reply(const struct broker *b,
     uint64_t bytes = 0;
     for (unsigned count = 0; count < request->entries && bytes < LIMIT_RECEIVE_BYTES;
          count++) {
-        m = next_visible(q, m, b->clock.time_ms, &left);
+        m = next_visible(b, q, m, &left);
         if (m == NULL)
             /* If the search reached its limit, it only saw messages that wait behind
              * paged-out messages of their key. Later ones may be deliverable. */
@@ -516,6 +517,10 @@ polls_after_page_in(struct broker *b, struct leader_queue *lq)
         } else {
             list_remove(node);
             list_push_back(&lq->polls, node);
+        }
+        if (!work_may_continue(b)) {
+            timer_advance(b, &lq->timers[TIMER_PAGE_IN], 0);
+            return;
         }
     }
 }

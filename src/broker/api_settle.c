@@ -53,12 +53,14 @@ is_moved_message(const struct message *m,
  * queues: a message cannot have moved if it is newer than every message that has moved
  * out of q. */
 static bool
-is_in_other_queue(const struct state *s,
+is_in_other_queue(const struct broker *b,
                   const struct queue *q,
                   const struct api_receipt_handle *handle)
 {
+    const struct state *s = b->state;
     if (!queue_may_have_moved(s, q, &handle->id))
         return false;
+    work_charge(b, WORK_VISIT_STEPS * s->queue_count);
     LIST_FOREACH (node, &s->queues) /* bound: LIMIT_QUEUES */
         if (is_moved_message(
                 queue_message(CONTAINER_OF(node, struct queue, in_state), &handle->id),
@@ -210,7 +212,7 @@ find(const struct located *located, unsigned i, struct message **ret_message)
     const struct api_receipt_handle *handle = &request->handles[i];
     struct message *m = queue_message(q, &handle->id);
     if (m == NULL)
-        return located->is_on_disk[i] || is_in_other_queue(b->state, q, handle)
+        return located->is_on_disk[i] || is_in_other_queue(b, q, handle)
                    ? FAILURE_NO_LEASE
                    : FAILURE_GONE;
     if (counts_as_gone(b, m, request))

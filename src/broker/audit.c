@@ -112,6 +112,7 @@ finish(struct broker *b, struct draft *d)
     /* Encode the record before events_add(), which may evict an old event that the
      * record's fields point into. */
     batch_add(b, NULL, &record);
+    work_charge(b, 8 * WORK_DECISION_STEPS); /* The cost of formatting the event. */
     b->event_totals.dropped += events_add(b->state, &record.event);
     b->event_totals.added[d->fields.action]++;
     events_push(b, events_newest(b->state));
@@ -560,12 +561,8 @@ notifications_schedule(struct broker *b, struct leader_queue *lq)
     uint64_t dead_ms = due_ms(q, q->notified.dead_since, q->notified.dead_ms);
     uint64_t missed_ms = due_ms(q, q->notified.missed_since, q->notified.missed_ms);
     uint64_t at_ms = dead_ms < missed_ms ? dead_ms : missed_ms;
-    struct timer *timer = &lq->timers[TIMER_NOTIFICATION];
-    /* Leave a timer that is already due alone. Setting it again would postpone it by 1
-     * ms for each new dead letter. */
-    bool is_due = heap_is_linked(&timer->node) && timer->node.at <= b->clock.time_ms;
-    if (at_ms != UINT64_MAX && !is_due)
-        timer_set(b, timer, at_ms);
+    if (at_ms != UINT64_MAX)
+        timer_set(b, &lq->timers[TIMER_NOTIFICATION], at_ms);
 }
 
 static void
@@ -587,11 +584,6 @@ void
 notifications_send(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
-    if (b->notifications++ >= TICK_NOTIFICATIONS_MAX) {
-        timer_set(b, &lq->timers[TIMER_NOTIFICATION],
-                  b->clock.time_ms + b->notifications / TICK_NOTIFICATIONS_MAX);
-        return;
-    }
     if (due_ms(q, q->notified.dead_since, q->notified.dead_ms) <= b->clock.time_ms)
         add_notification(b, q, EVENT_DEAD_LETTERS, q->notified.dead_since,
                          queue_dead_letters(b->state, q));

@@ -17,9 +17,6 @@
 
 #include <string.h>
 
-/* The number of leases of one queue that are checked in one iteration. */
-#define LEASES_CHECKED_MAX 16384
-
 /* --- Checks --- */
 
 /* Returns the broker's parsed copy of the access keys, and creates the copy on first
@@ -276,29 +273,31 @@ authz_enforce_leases(struct broker *b, struct leader_queue *lq)
     const struct queue *q = lq->queue;
     uint64_t permitted = 0; /* The last credential that has passed the check. */
     struct message *m = leased_from(q, lq->revoke_until_ms, lq->revoke_order);
-    for (unsigned checked = 0; m != NULL; checked++) {
+    while (m != NULL) {
         lq->revoke_until_ms = m->until_ms;
         lq->revoke_order = m->order;
-        if (checked == LEASES_CHECKED_MAX || b->leases_ended == TICK_LEASES_MAX) {
+        if (!work_may_continue(b)) {
             timer_set(b, &lq->timers[TIMER_REVOKE], b->clock.time_ms);
             return;
         }
+        work_charge(b, WORK_VISIT_STEPS);
         if (credential_pack(m->credential) == permitted ||
             authz_allow_role(b, m->credential, q->name, ROLE_SUBSCRIBER)) {
             permitted = credential_pack(m->credential);
             m = leased_next(m);
         } else {
-            b->leases_ended++;
+            work_charge(b, WORK_DECISION_STEPS);
             (void)requeue_interrupted(b, m, MSG_HISTORY_REVOKED);
             m = leased_from(q, lq->revoke_until_ms, lq->revoke_order);
         }
     }
 }
 
-/* Requeued messages are dispatched in the next iteration, so no revoked client gets them. */
+/* Requeued messages are dispatched in a later turn, so no revoked client gets them. */
 uint32_t
 authz_enforce(struct broker *b, struct leader_queue *lq)
 {
+    work_charge(b, WORK_VISIT_STEPS * (1 + lq->tasks + lq->poll_count));
     polls_enforce(b, lq);
     purge_enforce(b, lq);
     uint32_t count = enforce_clients(b, lq);

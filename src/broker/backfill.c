@@ -319,6 +319,7 @@ backfills_on_publish(struct broker *b,
 
 /* The parameters and results of one step. */
 struct step {
+    const struct broker *b; /* Set by advance(). */
     struct subscription *sub;
     /* The replay task, or NULL if the subscription is catching up with its topic. */
     const struct queue_task *task;
@@ -326,7 +327,6 @@ struct step {
     /* True if the subscription has enough free capacity to justify an archive read. */
     bool may_read;
     uint64_t from_ms;
-    uint64_t mono_ms; /* The monotonic time of the step. */
     struct capacity capacity;
     uint64_t admitted_bytes; /* The memory that remains for the step's messages. */
     struct cursor cursor;
@@ -376,7 +376,7 @@ filter_wait_ms(const struct backfill *f, const struct step *step)
     if (step->sub->fields.options.language == FILTER_NONE)
         return 0;
     return filter_pace_wait_ms(f->lq->queue->tenant->archive_filter_pace_ns,
-                               step->mono_ms);
+                               step->b->clock.mono_ms);
 }
 
 /* A filter that exceeds its work limit lets the message pass, because the message has already
@@ -405,8 +405,9 @@ passes_filter(struct backfill *f,
     struct filter_view view;
     filter_view_init(&view, source);
     bool passes = predicate_matches(subscription_predicate(sub), &view);
-    filter_pace_charge(&f->lq->queue->tenant->archive_filter_pace_ns, step->mono_ms,
-                       view.steps);
+    filter_pace_charge(&f->lq->queue->tenant->archive_filter_pace_ns,
+                       step->b->clock.mono_ms, view.steps);
+    work_charge(step->b, view.steps);
     filter_view_fini(&view);
     return passes;
 }
@@ -494,6 +495,8 @@ scan(struct backfill *f, struct step *step, struct slice bytes)
             return ST_FULL;
         step->cursor.position += publish.encoded.size;
         step->cursor.sequence++;
+        work_charge(step->b,
+                    WORK_DECISION_STEPS + publish.encoded.size / (8 * WORK_STEP_BYTES));
         f->need_bytes = 0;
     }
     return ST_OK;
@@ -565,7 +568,7 @@ advance(struct broker *b, struct backfill *f, struct step *step)
 {
     uint64_t now_ms = b->clock.time_ms;
     uint64_t pause_ms = min((now_ms - f->progress_ms) / 2, AGAIN_MAX_MS);
-    step->mono_ms = b->clock.mono_ms;
+    step->b = b;
     f->is_full = !step->may_read;
     step->admitted_bytes = step->is_dry ? UINT64_MAX : admitted_bytes(b, step->sub);
     f->lacks_memory = step->admitted_bytes < max_u64(f->refused_bytes, 1);
@@ -732,6 +735,7 @@ catch_up_update(struct broker *b, const struct subscription *sub)
         catch_up = mem_calloc(1, sizeof *catch_up);
         catch_up->timer.kind = TIMER_CATCH_UP;
         catch_up->timer.owner = catch_up;
+        catch_up->timer.tenant = lq->queue->tenant;
         catch_up->backfill = (struct backfill){
             .lq = lq, .topic = sub->topic->number, .timer = &catch_up->timer};
         list_push_back(&lq->catch_ups, &catch_up->in_catch_ups);

@@ -103,6 +103,7 @@ void
 backlog_expiry_begin(struct broker *b, struct leader_queue *lq)
 {
     struct timer *timer = &lq->timers[TIMER_BACKLOG_EXPIRY];
+    work_charge(b, WORK_VISIT_STEPS * lq->queue->segments.count);
     drop_expired(b, lq);
     if (lq->backlog_expiry != NULL || next_due(lq->queue, 0, b->clock.time_ms) == NULL)
         return;

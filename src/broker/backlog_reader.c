@@ -167,6 +167,9 @@ backlog_reader_next(struct broker *b,
             break;
         if (status == ST_OK) {
             reader->is_lost = false;
+            /* The checksum is the only pass over the body. */
+            work_charge(b, 2 * WORK_VISIT_STEPS +
+                               ret_stored->encoded.size / (8 * WORK_STEP_BYTES));
             reader->offset += (uint32_t)ret_stored->encoded.size;
             return is_intact ? READER_MESSAGE : READER_CORRUPT_BODY;
         }

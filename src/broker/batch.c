@@ -10,10 +10,6 @@
 #include <string.h>
 
 #define RING_FIRST   16
-/* The number of bytes that broker_open_bytes() counts for each copy of a topic message
- * to a subscription. Copies need no space in the log, but counting them limits one
- * event loop iteration to about 16,000 copies. */
-#define COPY_BYTES   512
 #define UNDO_LOG_KEY ((uint64_t)1 << 63)
 /* The maximum age of the open batch. The time in a message id must stay within
  * LIMIT_ID_AHEAD_MS of the timestamp of its batch, so an older batch is closed before
@@ -63,7 +59,7 @@ batches_drop(struct batches *s)
     s->first = s->to_submit = s->to_take = s->open;
     /* The slot still has an older batch's data. */
     *batch_slot(s, s->open) = (struct batch_slot){0};
-    s->closed_bytes = s->copies = 0;
+    s->closed_bytes = 0;
     bytes_clear(&s->bytes);
 }
 
@@ -190,6 +186,7 @@ batch_add(struct broker *b, struct leader_queue *lq, const struct record *record
     assert(bytes->size >= ENTRY_HEADER_BYTES); /* batch_begin() was called. */
     size_t before = bytes->size;
     entry_add(bytes, record);
+    work_charge(b, (bytes->size - before) / WORK_STEP_BYTES);
     if (s->current_request.rpc != NULL && record->type != RECORD_NOOP)
         s->current_request.is_tied = true;
     if (lq != NULL)
@@ -302,7 +299,6 @@ broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch)
         .body_refs = {slot->body_refs.data, slot->body_refs.size},
     };
     s->closed_bytes -= slot->entry->size;
-    s->copies = 0;
     slot->entry = NULL;
     s->to_take++;
     return true;
@@ -366,6 +362,5 @@ broker_committed_batch(const struct broker *b)
 size_t
 broker_open_bytes(const struct broker *b)
 {
-    return b->batches.closed_bytes + b->batches.bytes.size +
-           b->batches.copies * COPY_BYTES;
+    return b->batches.closed_bytes + b->batches.bytes.size;
 }

@@ -101,9 +101,6 @@ struct batches {
     struct bytes bytes; /* The open batch's entry. Empty if it has no record. */
     /* The size of the closed entries that broker_take_batch() has not returned yet. */
     size_t closed_bytes;
-    /* The number of messages copied to subscriptions since broker_take_batch() last
-     * returned a batch. */
-    size_t copies;
     uint32_t pins; /* The nesting depth of batch_pin(). */
     struct current_request current_request;
     /* The size of the logged replies (broker/reply_log.h) that are added to the open

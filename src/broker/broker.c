@@ -71,7 +71,8 @@ broker_new(struct state *state, const struct broker_options *options)
     list_init(&b->backfills);
     reads_init(&b->reads);
     pager_init(b, options);
-    heap_init(&b->timers);
+    scheduler_init(&b->scheduler);
+    work_init(&b->work);
     parked_init(&b->parking);
     b->secret_expiry.kind = TIMER_SECRET;
     return b;
@@ -87,7 +88,7 @@ broker_free(struct broker *b)
     map_fini(&b->clients);
     map_fini(&b->polls);
     map_fini(&b->pollers.table);
-    heap_fini(&b->timers);
+    scheduler_fini(&b->scheduler);
     mem_free(b);
 }
 
@@ -122,9 +123,9 @@ broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     b->committed_index = s->applied;
     b->batches.committed_ms = s->timestamp_ms;
     b->volatile_batch = BATCH_NONE;
-    b->assigns_left = TICK_ASSIGNS_MAX;
     b->config_version++;
     clock_start(&b->clock, now_ms, time_ms, s->epoch_floor_ms + LIMIT_ID_AHEAD_MS);
+    work_start(b, WORK_OTHER, "new-leader");
     publish_rate_begin(b);
     LIST_FOREACH (node, &s->queues)
         leader_queue_new(b, CONTAINER_OF(node, struct queue, in_state));
@@ -133,6 +134,7 @@ broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
             admin_dead_letter_damaged(
                 b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
     authz_keys_changed(b);
+    work_stop(b);
 }
 
 static void
@@ -177,7 +179,8 @@ broker_stop_leading(struct broker *b)
         drop_clients(b, leader_queue_of(q));
         leader_queue_free(b, leader_queue_of(q));
     }
-    assert(b->clients.count == 0 && b->timers.count == 0 && list_is_empty(&b->dirty));
+    assert(b->clients.count == 0 && scheduler_deadline(b) == UINT64_MAX &&
+           list_is_empty(&b->dirty));
     batches_drop(&b->batches);
     reply_log_drop(b);
     rpc_list_free(&b->out);
@@ -236,7 +239,10 @@ report(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
 static void
 fire(struct broker *b, struct timer *timer)
 {
+    if (fence_postpones(b, timer))
+        return;
     switch (timer->kind) {
+    case TIMER_DISPATCH:
     case TIMER_DELAY:
     case TIMER_SAVED:
     case TIMER_LEASES:
@@ -330,20 +336,16 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     if (step_ms >= LARGE_STEP_MS)
         skip_unused_time(b, step_ms);
     broker_set_actor(b, NULL);
-    b->assigns_left = TICK_ASSIGNS_MAX;
-    b->rows = b->notifications = b->expired = 0;
-    b->released = b->browse_steps = 0;
-    b->leases_ended = 0;
-    b->pager.tick_in_bytes = 0;
     publish_rate_tick(b);
-    dispatch_dirty(b);
-    struct timer *timer;
-    while ((timer = timer_pop(b)) != NULL)
-        if (!fence_postpones(b, timer))
-            fire(b, timer);
+    dispatch_schedule_dirty(b);
+    scheduler_run(b, fire);
+    work_start(b, WORK_STORAGE, "page-out");
     page_out_tick(b);
-    if (b->disk.is_trim_due)
+    if (b->disk.is_trim_due) {
+        work_start(b, WORK_STORAGE, "archive-trim");
         disk_space_trim(b);
+    }
+    work_stop(b);
 }
 
 void
@@ -371,8 +373,7 @@ broker_deadline(const struct broker *b)
         return UINT64_MAX;
     if (!list_is_empty(&b->dirty))
         return b->clock.mono_ms;
-    const struct heap_node *first = heap_first(&b->timers);
-    uint64_t at = first == NULL ? UINT64_MAX : clock_to_mono(&b->clock, first->at);
+    uint64_t at = scheduler_deadline(b);
     if (b->pager.has_work)
         at = min_u64(at, b->clock.mono_ms + 1);
     uint64_t deferred_until_ms = batch_deferred_until(b);
@@ -552,11 +553,14 @@ handle(struct broker *b, struct rpc_msg *rpc)
     if (rpc->kind == RPC_API_REQUEST) {
         struct api_request *request = (struct api_request *)(void *)rpc;
         broker_set_actor(b, &request->actor);
+        work_set_tenant(b, tenant_of_key(b->state, request->key, NULL));
         api_handle(b, request);
         broker_set_actor(b, NULL);
         return;
     }
     struct client *c = client_find(b, rpc->origin, rpc->conn);
+    if (c != NULL)
+        work_set_tenant(b, c->tenant);
     if (rpc->kind == RPC_CLOSED) {
         handle_closed(b, c, (struct signal *)(void *)rpc);
     } else if (c == NULL && transaction_needs_no_login(rpc)) {
@@ -590,18 +594,13 @@ needs_now(const struct rpc_msg *rpc)
 }
 
 void
-broker_handle(struct broker *b, struct rpc_msg *rpc)
+broker_handle_in_turn(struct broker *b, struct rpc_msg *rpc)
 {
-    assert(rpc->kind <= RPC_PROGRESS);
-    if (!b->is_leading) {
-        rpc_free(rpc);
-        return;
-    }
+    work_charge(b, WORK_DECISION_STEPS);
     if (api_is_release(rpc)) {
         api_release_leases(b, CONTAINER_OF(rpc, struct api_request, rpc));
         return;
     }
-    b->assigns_left++;
     if (rpc->origin == 0 || !rpc_is_request(rpc->kind)) {
         handle(b, rpc);
         return;
@@ -609,4 +608,18 @@ broker_handle(struct broker *b, struct rpc_msg *rpc)
     struct current_request outer = reply_log_begin(b, rpc, needs_now(rpc));
     handle(b, rpc);
     reply_log_end(b, outer);
+}
+
+void
+broker_handle(struct broker *b, struct rpc_msg *rpc)
+{
+    assert(rpc->kind <= RPC_PROGRESS);
+    if (!b->is_leading) {
+        rpc_free(rpc);
+        return;
+    }
+    work_start(b, WORK_REQUESTS,
+               rpc->kind == RPC_TRANSACTION ? "transaction" : "request");
+    broker_handle_in_turn(b, rpc);
+    work_stop(b);
 }

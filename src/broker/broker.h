@@ -113,6 +113,8 @@ uint64_t broker_deadline(const struct broker *b);
  * is an RPC_CLOSED that came through a gateway, the broker returns it to that gateway
  * after all other output for the client, so that the gateway can free the client. */
 void broker_handle(struct broker *b, struct rpc_msg *rpc);
+/* Works like broker_handle(), but as a part of the current turn of the work budget. Leader only. */
+void broker_handle_in_turn(struct broker *b, struct rpc_msg *rpc);
 /* Completes a password check from broker_take_verify() with its result. Does nothing if
  * the client has gone. */
 void broker_verified(struct broker *b, uint64_t conn, bool is_valid);
@@ -233,7 +235,7 @@ bool broker_is_settled(const struct broker *b);
  * also appear committed. */
 uint64_t broker_committed_batch(const struct broker *b);
 /* Returns the size in bytes of the batches that broker_take_batch() has not returned
- * yet. Copying a topic message to a subscription takes time too, so each copy counts as a fixed number of bytes. The caller stops passing requests to the broker when the
+ * yet. The caller stops passing requests to the broker when the
  * result reaches LIMIT_ENTRY_BYTES. */
 size_t broker_open_bytes(const struct broker *b);
 

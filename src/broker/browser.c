@@ -1,12 +1,10 @@
 /* Scans a queue for a browser, and delivers the messages that match its selector.
  *
- * Work is counted in the steps of filter/view.h. It is limited for each call of browser_step(), for
- * each event loop iteration, and by a pace for each tenant (broker/filter_pace.h). */
+ * A browser works only in the turns that its tenant gets for searches (broker/timer.h). */
 #include "broker/browser.h"
 
 #include "base/mem.h"
 #include "broker/expiry.h"
-#include "broker/filter_pace.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
 #include "broker/selective.h"
@@ -14,9 +12,7 @@
 #include "queue/keys.h"
 #include "queue/message_source.h"
 
-#define CALL_STEPS     100000 /* The limit for one call of browser_step(). */
-#define TICK_STEPS     400000 /* The limit for all browsers in one iteration. */
-#define SCAN_STEPS     64     /* The cost of starting a scan. */
+#define SCAN_STEPS     64 /* The cost of starting a scan. */
 /* The additional cost of starting a scan, for each backlog segment of the queue. */
 #define SEGMENT_STEPS  8
 #define MESSAGE_STEPS  32 /* The cost of examining a message, without its selector. */
@@ -49,8 +45,15 @@ struct browser {
 struct call {
     struct broker *b;
     struct client *c;
-    uint64_t steps;
+    /* True once a message has been examined. Starting a scan can use up a whole turn. */
+    bool has_progress;
 };
+
+static void
+charge(const struct call *call, uint64_t steps)
+{
+    scheduler_charge_search(call->b, call->c->tenant, steps);
+}
 
 static void
 set_unsent_bytes(struct broker *b, struct client *c, uint64_t bytes)
@@ -88,7 +91,7 @@ is_selected(struct call *call, const struct message *m)
         return !browser->has_selector;
     filter_view_init(&view, message_source_of_stored(m));
     bool is_match = predicate_matches(browser->selector, &view) && !view.is_exhausted;
-    call->steps += view.steps;
+    charge(call, view.steps);
     filter_view_fini(&view);
     return is_match;
 }
@@ -105,7 +108,7 @@ deliver_copy(struct call *call, const struct message *m)
     d->position = c->browser->position;
     set_unsent_bytes(call->b, c, c->browser->unsent_bytes + d->charge_bytes);
     client_deliver(call->b, c, d, batch_required_for_read(call->b));
-    call->steps += DELIVERY_STEPS;
+    charge(call, DELIVERY_STEPS);
 }
 
 static enum scan_action
@@ -114,10 +117,12 @@ examine_cb(void *ctx, struct message *m)
     struct call *call = ctx;
     struct browser *browser = call->c->browser;
     uint64_t now_ms = call->b->clock.time_ms;
-    if (call->steps >= CALL_STEPS || !may_deliver(call->b, call->c))
+    if ((call->has_progress && !scheduler_may_search(call->b, call->c->tenant)) ||
+        !may_deliver(call->b, call->c))
         return SCAN_STOP;
-    call->steps +=
-        MESSAGE_STEPS + (scan_is_resident(m) ? 0 : m->body->size / COPY_BYTES);
+    call->has_progress = true;
+    charge(call,
+           MESSAGE_STEPS + (scan_is_resident(m) ? 0 : m->body->size / COPY_BYTES));
     browser->position = browser->is_by_id
                             ? m->id
                             : scan_position(m->fields.priority, m->ready_ms, m->order);
@@ -166,7 +171,7 @@ continue_round(struct call *call)
             browser->scanned = before_first;
     }
     enum status status = scan_range(call->b, &range, examine_cb, call, &progress);
-    call->steps += SCAN_STEPS + SEGMENT_STEPS * q->segments.count;
+    charge(call, SCAN_STEPS + SEGMENT_STEPS * q->segments.count);
     if (status != ST_OK)
         return status;
     browser->scanned = progress.seen;
@@ -190,8 +195,8 @@ run(struct call *call)
 {
     struct browser *browser = call->c->browser;
     while (may_deliver(call->b, call->c)) {
-        if (call->steps >= CALL_STEPS)
-            return 1;
+        if (!scheduler_may_search(call->b, call->c->tenant))
+            return 0;
         if (browser->priority == 0)
             begin_round(call->b, call->c);
         enum status status = continue_round(call);
@@ -212,22 +217,14 @@ void
 browser_step(struct broker *b, struct client *c)
 {
     struct browser *browser = c->browser;
-    struct call call = {b, c, 0};
-    uint64_t *pace_ns = &c->tenant->browse_pace_ns;
-    uint64_t wait_ms = 1;
+    struct call call = {b, c, false};
     set_unsent_bytes(b, c, excess_u64(c->charged, c->sent));
-    /* If the tenant has used up its rate limit, wait until its token bucket has had
-     * time to refill. That costs no throughput, and it keeps the timers of many
-     * browsers from firing every millisecond. */
-    if (filter_pace_wait_ms(*pace_ns, b->clock.mono_ms) > 0)
-        wait_ms = FILTER_PACE_BURST_MS;
-    else if (b->browse_steps < TICK_STEPS)
-        wait_ms = run(&call);
-    filter_pace_charge(pace_ns, b->clock.mono_ms, call.steps);
-    b->browse_steps += call.steps;
+    uint64_t wait_ms = run(&call);
     if (browser->credit.drain != 0 && !has_credit(c))
         stop(b, c, 0);
-    if (has_credit(c))
+    if (has_credit(c) && wait_ms == 0)
+        timer_set_due(b, &browser->timer);
+    else if (has_credit(c))
         timer_set(b, &browser->timer, b->clock.time_ms + wait_ms);
     else
         timer_cancel(b, &browser->timer);
@@ -249,7 +246,7 @@ browser_begin(struct broker *b,
 {
     c->browser = mem_alloc(sizeof *c->browser);
     *c->browser = (struct browser){
-        .timer = {.kind = TIMER_BROWSER, .owner = c},
+        .timer = {.kind = TIMER_BROWSER, .owner = c, .tenant = c->tenant},
         .has_selector = selector != NULL,
         .selector = selector == NULL
                         ? NULL

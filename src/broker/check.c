@@ -3,7 +3,6 @@
 #include "broker/broker.h"
 
 #include "broker/dispatch.h"
-#include "broker/expiry.h"
 #include "broker/internal.h"
 #include "broker/session.h"
 #include "queue/leased.h"
@@ -23,7 +22,8 @@ check_delayed(const struct broker *b, const struct leader_queue *lq)
             return "a waiting message has a delivery sequence number";
         if (m->ready_ms > b->clock.time_ms && !is_marked)
             return "a delayed message is not marked as delayed";
-        if (m->ready_ms <= b->clock.time_ms && is_marked && !lq->is_scanning_due)
+        if (m->ready_ms <= b->clock.time_ms && is_marked && !lq->is_scanning_due &&
+            !timer_is_due(b, &lq->timers[TIMER_DELAY]))
             return "a message is still marked as delayed after its delay ended";
         marked += is_marked;
         retrying += is_marked && message_own_deliveries(m) > 0;
@@ -32,7 +32,7 @@ check_delayed(const struct broker *b, const struct leader_queue *lq)
         return "the count of retrying messages is wrong";
     if (marked != lq->delayed)
         return "the count of delayed messages is wrong";
-    if (marked > 0 && !heap_is_linked(&lq->timers[TIMER_DELAY].node))
+    if (marked > 0 && !timer_is_set(&lq->timers[TIMER_DELAY]))
         return "messages are delayed but the delay timer is not set";
     return NULL;
 }
@@ -78,11 +78,11 @@ check_consumer(const struct leader_queue *lq, const struct session *x)
         return "ready_consumers does not match the consumers that are ready";
     if (tree_is_linked(&consumer->in_saved) != (x->is_saved && !consumer->is_awaited))
         return "the saved tree does not match the saved sessions";
-    if (heap_is_linked(&consumer->restriction_end.node) !=
+    if (timer_is_set(&consumer->restriction_end) !=
         (consumer->restriction != RESTRICTION_NONE))
         return "a consumer's timer does not match its restriction";
     if (x->unacked_count > 0 && lq->queue->settings[SETTING_ACK_TIMEOUT_SECS] > 0 &&
-        !heap_is_linked(&lq->timers[TIMER_ACKS].node))
+        !timer_is_set(&lq->timers[TIMER_ACKS]))
         return "messages are unacked but the timer for their timeout is not set";
     return check_emission(consumer);
 }
@@ -106,7 +106,7 @@ check_clients(const struct leader_queue *lq)
                    "subscriber and not a browser";
         if (list_is_linked(&c->in_copy) != (is_subscriber && c->type == QUEUE_COPY))
             return "the list of copy subscribers is wrong";
-        if (heap_is_linked(&c->push.node) != (c->push_ms > 0))
+        if (timer_is_set(&c->push) != (c->push_ms > 0))
             return "a client's push timer does not match its statistics subscription";
         copies += list_is_linked(&c->in_copy);
         if (c->phase == CLIENT_VERIFYING)
@@ -129,14 +129,15 @@ check_clients(const struct leader_queue *lq)
 static const char *
 check_leases(const struct broker *b, const struct leader_queue *lq)
 {
-    const struct heap_node *node = &lq->timers[TIMER_LEASES].node;
+    const struct timer *timer = &lq->timers[TIMER_LEASES];
     const struct message *first = leased_first(lq->queue);
     if (first == NULL)
         return NULL;
     /* A lease that has already expired is handled in the next iteration. */
     uint64_t at_ms =
         first->until_ms > b->clock.time_ms ? first->until_ms : b->clock.time_ms + 1;
-    return heap_is_linked(node) && (node->at <= at_ms || queue_is_fenced(lq->queue))
+    return timer_is_set(timer) &&
+                   (timer->node.at <= at_ms || queue_is_fenced(lq->queue))
                ? NULL
                : "the lease timer is not set for the first lease to expire";
 }
@@ -146,7 +147,7 @@ static const char *
 check_idle(const struct broker *b, const struct leader_queue *lq)
 {
     if (!leader_queue_accepts_any(lq) || !queue_delivers(lq->queue) ||
-        list_is_linked(&lq->in_dirty) || expiry_is_due(b, lq) ||
+        dispatch_is_scheduled(b, lq) ||
         waiting_ready(lq->queue, b->clock.time_ms) == NULL)
         return NULL;
     return "a ready message was not dispatched to a waiting consumer";
@@ -167,7 +168,7 @@ check_leader_queue(const struct broker *b, const struct leader_queue *lq)
         fault = "a consumer tree is corrupt";
     if (fault == NULL && saved != lq->saved.count)
         fault = "the saved tree contains unexpected consumers";
-    if (fault == NULL && saved > 0 && !heap_is_linked(&lq->timers[TIMER_SAVED].node))
+    if (fault == NULL && saved > 0 && !timer_is_set(&lq->timers[TIMER_SAVED]))
         fault = "sessions are saved but their timer is not set";
     if (fault == NULL)
         fault = check_leases(b, lq);

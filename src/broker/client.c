@@ -104,7 +104,7 @@ client_new(struct broker *b,
         .charged = reattach_state->charged_bytes,
         .frames_sent = reattach_state->frames_sent,
         .sent = reattach_state->bytes_sent,
-        .push = {.kind = TIMER_PUSH, .owner = c},
+        .push = {.kind = TIMER_PUSH, .owner = c, .tenant = lq->queue->tenant},
     };
     assert((unsigned)c->role < ROLE_COUNT && (unsigned)c->type < QUEUE_TYPE_COUNT);
     client_set_credential(b, c,

@@ -73,11 +73,7 @@ handle_acks(struct broker *b, struct client *c, struct request *r)
 void
 client_batch_handle(struct broker *b, struct client *c, struct request *r)
 {
-    /* assigns_left limits how many messages the broker assigns to consumers in one
-     * event loop iteration. Every request raises that limit by one, and each publish or
-     * ack in a batch counts as a request. broker_handle() has already counted the first
-     * of them. */
-    b->assigns_left += r->batch->count - 1;
+    work_charge(b, r->batch->count * WORK_DECISION_STEPS);
     if (r->batch->publishes != NULL)
         handle_publishes(b, c, r);
     else

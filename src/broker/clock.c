@@ -22,7 +22,7 @@ void
 clock_start(struct clock *c, uint64_t now_ms, uint64_t time_ms, uint64_t floor_ms)
 {
     c->mono_ms = now_ms;
-    c->time_ms = c->before_ms = time_ms;
+    c->time_ms = time_ms;
     c->floor_ms = floor_ms;
     /* Forget the last message id from this node's earlier leadership. If no client
      * received that id, its time may be far above floor_ms, and new ids need not follow
@@ -36,7 +36,6 @@ clock_tick(struct clock *c, uint64_t now_ms, uint64_t time_ms)
 {
     uint64_t elapsed_ms = now_ms > c->mono_ms ? now_ms - c->mono_ms : 0;
     uint64_t advance_ms = time_ms > c->time_ms ? time_ms - c->time_ms : 0;
-    c->before_ms = c->time_ms;
     c->mono_ms += elapsed_ms;
     c->time_ms += advance_ms;
     return advance_ms > elapsed_ms ? advance_ms - elapsed_ms : 0;

@@ -17,10 +17,9 @@
 #define CLOCK_RANDOM_WORDS 64
 
 struct clock {
-    uint64_t mono_ms;   /* The monotonic time of the last tick. */
-    uint64_t time_ms;   /* The cluster time of the last tick. */
-    uint64_t before_ms; /* The cluster time of the tick before the last one. */
-    bool is_slowed;     /* True while cluster time runs at half speed. */
+    uint64_t mono_ms; /* The monotonic time of the last tick. */
+    uint64_t time_ms; /* The cluster time of the last tick. */
+    bool is_slowed;   /* True while cluster time runs at half speed. */
     /* New message ids have timestamps above this, so that they follow those of earlier
      * leaders. */
     uint64_t floor_ms;

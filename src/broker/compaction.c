@@ -112,6 +112,7 @@ search(struct broker *b, struct leader_queue *lq)
         c->examined = g == NULL ? 0 : g->id;
         if (g == NULL)
             return;
+        work_charge(b, WORK_VISIT_STEPS);
         if (!is_unused(b, g) || !may_compact(b, g))
             continue;
         if (has_many && is_small(b, g) && is_small(b, backlog_previous_in_stream(g)))

@@ -1,5 +1,5 @@
 /* Tracks delayed messages. When delays end, a scan in order of ready time removes the
- * messages' delay marks. It starts at the time of the previous broker_tick(), or where
+ * messages' delay marks. It starts at the time for which the timer was set, or where
  * an unfinished scan stopped. No message with an earlier ready time is still marked, so
  * each message is visited once. */
 #include "broker/delay.h"
@@ -8,6 +8,13 @@
 #include "broker/timer.h"
 
 #include <assert.h>
+
+/* Returns a time before the ready time of every marked message. */
+static uint64_t
+marked_after_ms(const struct leader_queue *lq)
+{
+    return lq->is_scanning_due ? lq->due.after_ms : lq->timers[TIMER_DELAY].node.at - 1;
+}
 
 /* Sets the timer for the end of the next delay. */
 static void
@@ -34,9 +41,7 @@ delay_message_waits(struct broker *b, struct leader_queue *lq, struct message *m
     m->sent_seq = MARK_DELAYED;
     lq->delayed++;
     lq->retrying += message_own_deliveries(m) > 0;
-    struct timer *timer = &lq->timers[TIMER_DELAY];
-    if (!heap_is_linked(&timer->node) || timer->node.at > m->ready_ms)
-        timer_set(b, timer, m->ready_ms);
+    timer_advance(b, &lq->timers[TIMER_DELAY], m->ready_ms);
 }
 
 void
@@ -57,10 +62,10 @@ delays_expire(struct broker *b, struct leader_queue *lq)
 {
     struct waiting_walk *walk = &lq->due;
     if (!lq->is_scanning_due)
-        *walk = waiting_walk(b->clock.before_ms, b->clock.time_ms);
+        *walk = waiting_walk(marked_after_ms(lq), b->clock.time_ms);
     struct message *m = waiting_walk_resume(lq->queue, walk);
-    unsigned left = TICK_DUE_MAX;
-    for (; left > 0 && (m != NULL || walk->until_ms < b->clock.time_ms); left--) {
+    while ((m != NULL || walk->until_ms < b->clock.time_ms) && work_may_continue(b)) {
+        work_charge(b, WORK_DECISION_STEPS);
         if (m == NULL) {
             *walk = waiting_walk(walk->until_ms, b->clock.time_ms);
             m = waiting_walk_resume(lq->queue, walk);
@@ -77,6 +82,7 @@ delays_expire(struct broker *b, struct leader_queue *lq)
 uint64_t
 delays_count(const struct broker *b, const struct leader_queue *lq)
 {
+    work_charge(b, WORK_VISIT_STEPS * lq->queue->segments.count);
     return lq->delayed + backlog_count_delayed(lq->queue, b->clock.time_ms);
 }
 
@@ -100,10 +106,11 @@ delays_begin(struct broker *b, struct leader_queue *lq)
 /* The messages remain after this node stops leading, so their delay marks must be
  * cleared. */
 void
-delays_end(struct broker *b, struct leader_queue *lq)
+delays_end(struct leader_queue *lq)
 {
-    uint64_t from_ms = lq->is_scanning_due ? lq->due.after_ms : b->clock.time_ms;
-    struct waiting_walk walk = waiting_walk(from_ms, UINT64_MAX);
+    if (lq->delayed == 0)
+        return;
+    struct waiting_walk walk = waiting_walk(marked_after_ms(lq), UINT64_MAX);
     struct message *m = waiting_walk_resume(lq->queue, &walk);
     for (; m != NULL && lq->delayed > 0; m = waiting_walk_next(&walk, m))
         delay_message_leaves(lq, m);

@@ -15,7 +15,7 @@ struct leader_queue;
 void delay_message_waits(struct broker *b, struct leader_queue *lq, struct message *m);
 /* Unmarks m if it is marked as delayed. Call it before m leaves the waiting state. */
 void delay_message_leaves(struct leader_queue *lq, struct message *m);
-/* Unmarks up to TICK_DUE_MAX messages whose delays have ended. The caller must call
+/* Unmarks the messages whose delays have ended, for one turn. The caller must call
  * dispatch(). */
 void delays_expire(struct broker *b, struct leader_queue *lq);
 /* Returns the number of delayed messages, including an estimate for those that are paged
@@ -28,6 +28,6 @@ uint64_t delays_count_retrying(const struct broker *b, const struct leader_queue
 void delays_begin(struct broker *b, struct leader_queue *lq);
 
 /* Removes all delay marks at the end of a leader epoch. */
-void delays_end(struct broker *b, struct leader_queue *lq);
+void delays_end(struct leader_queue *lq);
 
 #endif

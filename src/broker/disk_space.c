@@ -221,28 +221,30 @@ find_largest(const struct broker *b, const struct candidate *candidates, size_t 
     return largest;
 }
 
-/* Trims up to TICK_TRIMS_MAX segments. Returns true if it stopped at that limit. */
+/* Each trim makes every node delete a file. */
+#define TRIM_STEPS (64 * WORK_DECISION_STEPS)
+
+/* Trims segments for one turn. Returns true if more must be trimmed. */
 static bool
 trim_largest(struct broker *b)
 {
     struct candidate *candidates =
         mem_alloc(b->state->queue_count * sizeof *candidates);
     size_t count = 0;
-    unsigned trims = 0;
     LIST_FOREACH (node, &b->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->topic != NULL && is_over_threshold(b, q))
             candidates[count++] = (struct candidate){q, topic_needed_from(q->topic)};
     }
-    for (struct queue *q;
-         trims < TICK_TRIMS_MAX && (q = find_largest(b, candidates, count)) != NULL;
-         trims++) {
+    struct queue *q;
+    while ((q = find_largest(b, candidates, count)) != NULL && work_may_continue(b)) {
+        work_charge(b, TRIM_STEPS + WORK_VISIT_STEPS * count);
         uint64_t size_bytes = fanout_drop_segments(b, q, 1);
         leader_queue_of(q)->trim_bytes += size_bytes;
         b->disk.trimmed_bytes += size_bytes;
     }
     mem_free(candidates);
-    return trims == TICK_TRIMS_MAX;
+    return q != NULL;
 }
 
 /* Adds an EVENT_TRIMMED event for each topic that has trims which are not yet reported.
@@ -256,7 +258,7 @@ report_trims(struct broker *b)
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         struct leader_queue *lq = leader_queue_of(q);
         if (lq->trim_bytes == 0 || b->clock.time_ms < lq->trim_event_at_ms ||
-            b->notifications++ >= TICK_NOTIFICATIONS_MAX)
+            !work_may_continue(b))
             continue;
         batch_begin(b, true);
         audit_trim(b, q, EVENT_TRIMMED, lq->trim_bytes);

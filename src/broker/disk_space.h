@@ -95,7 +95,7 @@ bool disk_space_allows_account(const struct broker *b,
 void
 disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes);
 
-/* Trims up to TICK_TRIMS_MAX segments, each from the largest archive that is too large and has
+/* Trims segments for one turn, each from the largest archive that is too large and has
  * a segment that no subscription needs. Call it from broker_tick() if is_trim_due is set. */
 void disk_space_trim(struct broker *b);
 

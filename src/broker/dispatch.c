@@ -418,11 +418,7 @@ goes_first(const struct consumer *searcher)
 }
 
 /* Delivers messages while consumers can accept them. Returns false if it has stopped
- * because this event loop iteration may assign no more messages, or because the open
- * batch is full.
- *
- * A search that finds nothing assigns no message, but the loop is still bounded,
- * because selective_next() returns NULL after a fixed amount of searching. */
+ * because the turn has ended, or because the open batch is full. */
 static bool
 deliver_all(struct broker *b, struct leader_queue *lq)
 {
@@ -434,13 +430,13 @@ deliver_all(struct broker *b, struct leader_queue *lq)
             lq->ready_selective > 0 ? selective_next(b, lq) : NULL;
         if (m == NULL && searcher == NULL)
             break;
-        if (b->assigns_left == 0 || batch_is_overdue(b))
+        if (!work_may_continue(b) || batch_is_overdue(b))
             return false;
         if (searcher != NULL && m != NULL && !goes_first(searcher))
             searcher = NULL;
         if (searcher != NULL && (m = selective_search(b, searcher)) == NULL)
             continue;
-        b->assigns_left--;
+        work_charge(b, WORK_DECISION_STEPS);
         if (expiry_is_undeliverable(m, b->clock.time_ms))
             expiry_remove_undeliverable(b, lq, m);
         else if (searcher != NULL)
@@ -469,6 +465,7 @@ end_drains(struct broker *b, struct leader_queue *lq)
         return;
     LIST_FOREACH_SAFE (node, &lq->draining) {
         struct consumer *consumer = CONTAINER_OF(node, struct consumer, in_draining);
+        work_charge(b, WORK_VISIT_STEPS);
         if (!is_empty && (consumer->selective == NULL || !selective_is_idle(consumer)))
             continue;
         end_drain(b, consumer);
@@ -486,20 +483,18 @@ dispatch(struct broker *b, struct leader_queue *lq)
     bool is_complete = deliver_all(b, lq);
     if (lq->queue->counts.paged > 0)
         page_in_on_demand(b, lq);
-    if (!is_complete) {
-        dispatch_soon(b, lq);
-        return;
-    }
-    if (!list_is_empty(&lq->draining))
-        end_drains(b, lq);
     if (list_is_linked(&lq->in_dirty))
         list_remove(&lq->in_dirty);
+    if (!is_complete)
+        timer_set_due(b, &lq->timers[TIMER_DISPATCH]);
+    else if (!list_is_empty(&lq->draining))
+        end_drains(b, lq);
 }
 
 void
 dispatch_soon(struct broker *b, struct leader_queue *lq)
 {
-    if (!list_is_linked(&lq->in_dirty))
+    if (!list_is_linked(&lq->in_dirty) && !timer_is_set(&lq->timers[TIMER_DISPATCH]))
         list_push_back(&b->dirty, &lq->in_dirty);
 }
 
@@ -507,8 +502,25 @@ void
 dispatch_dirty(struct broker *b)
 {
     struct list_node *node;
-    while (b->assigns_left > 0 && (node = list_pop_front(&b->dirty)) != NULL)
+    while (work_may_continue(b) && (node = list_pop_front(&b->dirty)) != NULL)
         dispatch(b, CONTAINER_OF(node, struct leader_queue, in_dirty));
+}
+
+void
+dispatch_schedule_dirty(struct broker *b)
+{
+    struct list_node *node;
+    while ((node = list_pop_front(&b->dirty)) != NULL)
+        timer_set_due(
+            b,
+            &CONTAINER_OF(node, struct leader_queue, in_dirty)->timers[TIMER_DISPATCH]);
+}
+
+bool
+dispatch_is_scheduled(const struct broker *b, const struct leader_queue *lq)
+{
+    return list_is_linked(&lq->in_dirty) || timer_is_set(&lq->timers[TIMER_DISPATCH]) ||
+           timer_is_due(b, &lq->timers[TIMER_DELAY]) || expiry_is_due(b, lq);
 }
 
 void

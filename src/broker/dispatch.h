@@ -30,13 +30,18 @@ enum restriction {
     RESTRICTION_SUSPENDED, /* The consumer has stalled (broker/ack_timeout.h). */
 };
 
-/* Assigns ready messages to consumers and long polls, up to the limit of this
- * iteration. */
+/* Assigns ready messages to consumers and long polls, and schedules another call if
+ * the current turn (broker/work.h) ends first. */
 void dispatch(struct broker *b, struct leader_queue *lq);
-/* Schedules dispatch() for the queue, in the next iteration at the latest. */
+/* Marks the queue as dirty, so that dispatch() is called after the current change is complete. */
 void dispatch_soon(struct broker *b, struct leader_queue *lq);
-/* Dispatches the queues that dispatch_soon() has scheduled. */
+/* Dispatches dirty queues until the current turn ends. A request calls this, so that its deliveries
+ * share its commit. */
 void dispatch_dirty(struct broker *b);
+/* Leaves the dispatch of all dirty queues to their timers, which run in turn by tenant. */
+void dispatch_schedule_dirty(struct broker *b);
+/* Returns true if dispatch() will be called for the queue without any further event. */
+bool dispatch_is_scheduled(const struct broker *b, const struct leader_queue *lq);
 /* Sends the consumer's assigned messages as far as its write queue allows, and adds it
  * to or removes it from the queue's ready_consumers. Call it after a change to its
  * capacity, unacked messages, unsent bytes or connection. */

@@ -19,6 +19,7 @@
 #include <assert.h>
 
 #define EXPIRY_EVERY_MS 20000
+#define REMOVAL_STEPS   (2 * WORK_DECISION_STEPS)
 
 static void
 forget(struct broker *b, struct leader_queue *lq, uint32_t count)
@@ -123,7 +124,10 @@ expire_alive(struct broker *b, struct leader_queue *lq)
  * dead-lettered before dead_before_ms, or NULL if there is none among the next
  * LIMIT_BULK_MESSAGES. Sets *ret_is_done to true if no later message can match. */
 static const struct message *
-next_dead(struct leader_queue *lq, uint64_t dead_before_ms, bool *ret_is_done)
+next_dead(const struct broker *b,
+          struct leader_queue *lq,
+          uint64_t dead_before_ms,
+          bool *ret_is_done)
 {
     const struct queue *q = lq->queue;
     struct tree_node *n = message_ids_lower(&q->dead, &lq->dead_seen, true);
@@ -140,6 +144,7 @@ next_dead(struct leader_queue *lq, uint64_t dead_before_ms, bool *ret_is_done)
         if (m->dead_ms < dead_before_ms)
             return m;
         lq->dead_seen = m->id;
+        work_charge(b, WORK_VISIT_STEPS);
     }
     return NULL;
 }
@@ -155,7 +160,7 @@ expire_dead(struct broker *b, struct leader_queue *lq)
     };
     if (bulk.before_ms == 0)
         return true;
-    const struct message *m = next_dead(lq, bulk.before_ms, &is_done);
+    const struct message *m = next_dead(b, lq, bulk.before_ms, &is_done);
     bulk.after = lq->dead_seen;
     if (m != NULL)
         is_done = expire(b, lq, &bulk);
@@ -169,7 +174,7 @@ expire_dead(struct broker *b, struct leader_queue *lq)
 void
 expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m)
 {
-    b->expired++;
+    work_charge(b, REMOVAL_STEPS);
     admin_revoke(b, lq, m, ADMIN_DELMSG);
     /* The removal may allow another delivery: the next message with the same message
      * key, or another message for the consumer that had this one. */
@@ -180,7 +185,7 @@ expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m)
 static void
 exhaust(struct broker *b, struct leader_queue *lq, struct message *m)
 {
-    b->expired++;
+    work_charge(b, REMOVAL_STEPS);
     lq->queue->totals.dead_for[DEAD_ATTEMPTS]++;
     delay_message_leaves(lq, m);
     dispatch_soon(b, lq);
@@ -206,9 +211,9 @@ expiry_remove_undeliverable(struct broker *b,
         exhaust(b, lq, m);
 }
 
-/* A receive request can remove up to TICK_EXPIRED_MAX undeliverable messages before its
+/* A receive request can remove undeliverable messages for a whole turn before its
  * reply, and all of their records must fit in one log entry. */
-BATCH_ASSERT_BOUNDED(TICK_EXPIRED_MAX, 0);
+BATCH_ASSERT_BOUNDED(WORK_TURN_STEPS / REMOVAL_STEPS + 1, 0);
 
 struct message *
 expiry_next_ready(struct broker *b, struct leader_queue *lq, const struct message *last)
@@ -218,7 +223,7 @@ expiry_next_ready(struct broker *b, struct leader_queue *lq, const struct messag
         if (m == NULL || !expiry_is_undeliverable(m, b->clock.time_ms))
             return m;
         expiry_remove_undeliverable(b, lq, m);
-    } while (b->expired < TICK_EXPIRED_MAX);
+    } while (work_may_continue(b));
     return NULL;
 }
 
@@ -232,9 +237,10 @@ expire_one_by_one(struct broker *b, struct leader_queue *lq)
     struct tree_node *next = message_ids_lower(&q->messages, &lq->ttl_seen, true);
     uint64_t old_ms =
         expiry_is_due(b, lq) ? 0 : before_ms(b, q, SETTING_RETENTION_SECS);
-    for (int scanned = 0; next != NULL; scanned++) {
-        if (scanned == LIMIT_BULK_MESSAGES || b->expired >= TICK_EXPIRED_MAX)
+    for (bool is_first = true; next != NULL; is_first = false) {
+        if (!is_first && !work_may_continue(b))
             return false;
+        work_charge(b, WORK_VISIT_STEPS);
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
         if (q->counts.with_ttl == 0 && m->fields.received_ms >= old_ms)
             break;

@@ -25,9 +25,7 @@
 
 /* The work on filters, in the steps of filter/view.h, that a publish may cause without
  * being charged to its tenant's rate limit (broker/filter_pace.h). This allowance is
- * enough for ordinary filters. Its total in one event loop iteration is bounded,
- * because broker_open_bytes() counts both the bytes and the subscriptions of each
- * publish. */
+ * enough for ordinary filters. The work budget (broker/work.h) counts it too. */
 #define FREE_STEPS_PER_BYTE         2
 #define FREE_STEPS_PER_SUBSCRIPTION 16
 #define PREFETCH_DISTANCE           4 /* In subscriptions. */
@@ -66,12 +64,14 @@ subscriber_pace(const struct subscription *sub)
                : NULL;
 }
 
-/* Returns true if the subscription must fall behind, because its tenant exceeds its rate limit. */
+/* Returns true if the subscription must fall behind, because its tenant exceeds its rate limit, or
+ * because the current request has already done too much work for other subscribers. */
 static bool
 is_out_of_pace(const struct broker *b, const struct subscription *sub)
 {
     const uint64_t *pace_ns = subscriber_pace(sub);
-    return pace_ns != NULL && filter_pace_wait_ms(*pace_ns, b->clock.mono_ms) > 0;
+    return pace_ns != NULL && (filter_pace_wait_ms(*pace_ns, b->clock.mono_ms) > 0 ||
+                               work_turn_steps(b) > 4 * FILTER_STEPS_MAX);
 }
 
 /* Evaluates the subscription's filter, and adds the work to view->steps unless a JMS subscriber
@@ -92,6 +92,7 @@ matches_filter(const struct broker *b,
     uint64_t publisher_steps = view->steps;
     view->steps = 0;
     bool is_match = predicate_matches(p, view);
+    work_charge(b, view->steps);
     filter_pace_charge(pace_ns, b->clock.mono_ms,
                        excess_u64(view->steps, FREE_STEPS_PER_SUBSCRIPTION));
     if (view->is_exhausted) {
@@ -133,6 +134,7 @@ match_filters(const struct broker *b,
             lq->matches[sub->fields.slot / 8] |= (uint8_t)(1u << sub->fields.slot % 8);
     }
     uint64_t steps = view.steps;
+    work_charge(b, steps + WORK_VISIT_STEPS * t->subscription_count);
     filter_view_fini(&view);
     lq->matched_body = body;
     return steps;
@@ -363,7 +365,7 @@ fanout_publish(struct broker *b,
     reply_log_add_body_ref(b, requested, p->encoded, p->fields.body_size);
     topic_publish(b->state, q, p, subscription_enqueued_cb, b);
     backfills_on_publish(b, q, p);
-    b->batches.copies += t->subscription_count;
+    work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
     if (p->location.is_archived)
         disk_space_archived(b, q, p->encoded.size);
     if (topic_archive_bytes(t) > q->settings[SETTING_ARCHIVE_MAX_BYTES])

@@ -332,6 +332,7 @@ fence_step(struct broker *b, struct leader_queue *lq)
             struct message *m = CONTAINER_OF(next, struct message, in_ids);
             next = tree_next(next);
             lq->fence_seen = m->id;
+            work_charge(b, WORK_VISIT_STEPS);
             if (m->fields.durability > 0)
                 continue;
             bytes += message_cost_bytes(m);

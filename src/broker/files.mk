@@ -92,4 +92,5 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/timer.c src/broker/timer.h \
 	src/broker/topics.c src/broker/topics.h \
 	src/broker/transaction.c src/broker/transaction.h \
-	src/broker/transfer.c
+	src/broker/transfer.c \
+	src/broker/work.c src/broker/work.h

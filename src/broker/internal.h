@@ -44,6 +44,7 @@
 #include "broker/selective.h"
 #include "broker/timer.h"
 #include "broker/transaction.h"
+#include "broker/work.h"
 #include "queue/dedup.h"
 #include "queue/waiting.h"
 #include "rpc/link_options.h"
@@ -51,21 +52,6 @@
 #define QUEUE_TYPE_COUNT 2
 /* Used in place of a batch number for output that need not wait for any commit. */
 #define BATCH_NONE       0
-/* Limits on the work of each kind in one event loop iteration. */
-/* The maximum number of messages assigned to consumers in one iteration. Each request
- * or signal that the broker handles allows one more. */
-#define TICK_ASSIGNS_MAX 4096
-#define TICK_DUE_MAX     4096 /* Delayed messages that become due, per queue. */
-#define TICK_RELEASES_MAX                                                              \
-    4096 /* Messages requeued by ending sessions, in all queues. */
-/* The messages that one iteration may remove one by one because they have expired or
- * reached max-deliveries. */
-#define TICK_EXPIRED_MAX 2048
-#define TICK_LEASES_MAX  1024 /* Expired leases, in all queues. */
-#define TICK_TRIMS_MAX   256  /* Trimmed archive segments. */
-#define TICK_NOTIFICATIONS_MAX                                                         \
-    64                    /* Queues that report dead letters or missed messages. */
-#define TICK_ROWS_MAX 256 /* Statistics and usage rows. */
 
 #define DAY_MS UINT64_C(86400000)
 
@@ -136,9 +122,7 @@ struct leader_queue {
      * for this queue still had to wait. That pass skips the queue's other such
      * requests. */
     uint64_t handles_pass;
-    /* Links the queue into the list broker.dirty while a dispatch is scheduled for
-     * it. */
-    struct list_node in_dirty;
+    struct list_node in_dirty; /* The node in broker.dirty. */
     struct timer timers[LEADER_QUEUE_TIMERS];
     /* The runner of each kind of task, or NULL if no task of that kind is running. */
     struct task_runner *task_runners[TASK_KINDS];
@@ -331,8 +315,9 @@ struct broker {
      * changes. */
     uint16_t last_origin;
     struct list verify; /* Clients whose password check has not started. */
-    struct list dirty;  /* Leader queues with a scheduled dispatch. */
-    struct heap timers;
+    struct list dirty;  /* The leader queues that dispatch_soon() has marked. */
+    struct scheduler scheduler;
+    struct work_budget work;
     struct list listeners; /* Clients that are subscribed to notifications. */
     /* The actor to which audit events are currently attributed (broker/audit.h). */
     struct actor actor;
@@ -347,8 +332,6 @@ struct broker {
     /* The monotonic time at which the publish rates of the tenants were last measured. */
     uint64_t rates_measured_ms;
     struct recovery *recovery; /* The running segment recovery, or NULL. */
-    uint32_t assigns_left;     /* Assignments remaining in this iteration. */
-    uint32_t expired;          /* Messages expired in this iteration. */
     uint8_t has_ipv4;
     bool is_leading;
     bool is_output_paused;
@@ -362,11 +345,6 @@ struct broker {
      * if they have none. */
     uint64_t subscription_budget_bytes;
     uint64_t queue_settings[SETTING_COUNT];
-    uint32_t rows;          /* Statistics rows due in this iteration. */
-    uint32_t notifications; /* Notifications due in this iteration. */
-    uint32_t leases_ended;  /* Leases expired in this iteration. */
-    uint64_t released;      /* Sessions ended in this iteration, plus their messages. */
-    uint64_t browse_steps;  /* The work of all browsers in this iteration. */
     uint64_t links;
     /* The unsent bytes of presettled (at-most-once) deliveries to all clients. They
      * count towards the memory budget. */

@@ -22,6 +22,9 @@
 
 #include <assert.h>
 
+/* The cost of creating the leader's state of a queue. */
+#define QUEUE_STEPS (8 * WORK_DECISION_STEPS)
+
 static int
 compare_ready(const struct tree_node *a, const struct tree_node *b)
 {
@@ -66,6 +69,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     struct leader_queue *lq = mem_calloc(1, sizeof *lq);
     lq->queue = q;
     q->leader = lq;
+    work_charge(b, QUEUE_STEPS);
     list_init(&lq->clients);
     list_init(&lq->copy_subscribers);
     list_init(&lq->client_shares);
@@ -79,6 +83,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     for (unsigned kind = 0; kind < LEADER_QUEUE_TIMERS; kind++) {
         lq->timers[kind].kind = (enum timer_kind)kind;
         lq->timers[kind].owner = lq;
+        lq->timers[kind].tenant = q->tenant;
     }
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
          n = tree_next(n)) {
@@ -118,7 +123,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     task_runners_drop(b, lq);
     catch_ups_drop(b, lq);
     pager_queue_fini(b, lq);
-    delays_end(b, lq);
+    delays_end(lq);
     failures_clear(lq);
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
          n = tree_next(n)) {

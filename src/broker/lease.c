@@ -161,9 +161,7 @@ requeue_failed(struct broker *b,
 static void
 await_end(struct broker *b, struct leader_queue *lq, uint64_t until_ms)
 {
-    struct timer *timer = &lq->timers[TIMER_LEASES];
-    if (!heap_is_linked(&timer->node) || timer->node.at > until_ms)
-        timer_set(b, timer, until_ms);
+    timer_advance(b, &lq->timers[TIMER_LEASES], until_ms);
 }
 
 void
@@ -265,6 +263,9 @@ expire_durable(struct broker *b, struct queue *q, uint32_t count, struct requeue
     batch_add(b, leader_queue_of(q), &record);
 }
 
+/* The leases end only after they have been counted, so each is charged in advance. */
+#define LEASE_END_STEPS (4 * WORK_DECISION_STEPS)
+
 void
 leases_expire(struct broker *b, struct leader_queue *lq)
 {
@@ -273,9 +274,9 @@ leases_expire(struct broker *b, struct leader_queue *lq)
     uint32_t volatile_ones = 0;
     const struct message *m = leased_first(q);
     for (; m != NULL && m->until_ms <= b->clock.time_ms; m = leased_next(m)) {
-        if (b->leases_ended == TICK_LEASES_MAX)
+        if (!work_may_continue(b))
             break;
-        b->leases_ended++;
+        work_charge(b, LEASE_END_STEPS);
         durable += m->fields.durability > 0;
         volatile_ones += m->fields.durability == 0;
     }

@@ -24,7 +24,7 @@ uint64_t lease_extend(struct broker *b,
                       uint64_t secs,
                       bool is_renewed,
                       struct credential credential);
-/* Ends expired leases, up to TICK_LEASES_MAX per iteration. The caller must call
+/* Ends expired leases until the current turn (broker/work.h) ends. The caller must call
  * dispatch(). */
 void leases_expire(struct broker *b, struct leader_queue *lq);
 /* Sets the timer for the lease that expires first. */

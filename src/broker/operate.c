@@ -211,6 +211,8 @@ broker_create_queue(struct broker *b,
     return ST_OK;
 }
 
+#define DELETION_STEPS (128 * WORK_DECISION_STEPS)
+
 /* Deletes a queue and closes its clients. The caller must have called batch_pin(), so
  * that all records go into one entry. */
 static void
@@ -229,6 +231,9 @@ delete_queue(struct broker *b, struct queue *q)
         c->consumer = NULL;
         client_free(b, c);
     }
+    /* The messages are freed when the deletion commits. */
+    work_charge(b, DELETION_STEPS +
+                       WORK_VISIT_STEPS * (q->counts.messages - q->counts.paged));
     leader_queue_free(b, lq);
     operate_apply(b, &record);
     assert(batch_open_number(b) == number);

@@ -17,13 +17,14 @@
 
 #include <assert.h>
 
-#define RECORD_BYTES        (1u << 20)
-/* Limits on the work in one iteration. */
-#define TICK_QUEUES_MAX     512
-#define TICK_RECORDS_MAX    512
-#define TICK_SELECTIONS_MAX 128
+#define RECORD_BYTES    (1u << 20)
+/* The number of queues that one call of scan_queues() measures. */
+#define SCAN_QUEUES_MAX 512
+/* The costs of selecting the messages of a queue, and of finding a segment for a record. */
+#define SELECTION_STEPS (128 * WORK_DECISION_STEPS)
+#define RECORD_STEPS    (16 * WORK_DECISION_STEPS)
 /* The number of segments that are examined to find one that accepts an append. */
-#define CANDIDATES_MAX      8
+#define CANDIDATES_MAX  8
 
 /* --- Choosing the queue --- */
 
@@ -79,7 +80,7 @@ scan_queues(struct broker *b)
         p->scan_bytes = 0;
     }
     p->scan_left = (uint32_t)min_u64(p->scan_left, b->state->queue_count);
-    for (unsigned i = 0; i < TICK_QUEUES_MAX && p->scan_left > 0; i++, p->scan_left--) {
+    for (unsigned i = 0; i < SCAN_QUEUES_MAX && p->scan_left > 0; i++, p->scan_left--) {
         struct list_node *node = list_pop_front(&p->queues);
         list_push_back(&p->queues, node);
         p->scan_bytes +=
@@ -356,20 +357,19 @@ continue_selection(struct broker *b)
 }
 
 /* Pages out about quota_bytes of messages. Returns true if it stopped at this quota or
- * at another limit on one iteration's work, and false if nothing is left to page
+ * at the end of its turn (broker/work.h), and false if nothing is left to page
  * out. */
 static bool
 page_out(struct broker *b, uint64_t quota_bytes)
 {
-    unsigned selections = 0;
-    unsigned records = 0;
-    while (quota_bytes > 0 && records < TICK_RECORDS_MAX &&
-           selections < TICK_SELECTIONS_MAX && disk_space_allows_page_out(b)) {
+    while (quota_bytes > 0 && work_may_continue(b) && disk_space_allows_page_out(b)) {
         if (b->pager.selection.lq != NULL) {
-            quota_bytes = excess_u64(quota_bytes, continue_selection(b));
-            records++;
+            uint64_t bytes = continue_selection(b);
+            quota_bytes = excess_u64(quota_bytes, bytes);
+            /* The messages are encoded for a file, but not replicated. */
+            work_charge(b, RECORD_STEPS + bytes / (2 * WORK_STEP_BYTES));
         } else if (try_next_queue(b)) {
-            selections++;
+            work_charge(b, SELECTION_STEPS);
         } else {
             return false;
         }

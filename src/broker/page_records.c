@@ -9,8 +9,6 @@
 
 #include <assert.h>
 
-#define TICK_BYTES_MAX (2u << 20)
-
 struct arrival {
     struct broker *b;
     bool is_read_ahead;
@@ -39,7 +37,7 @@ pager_is_throttled(struct broker *b)
         p->awaited_batch = batch_required_for_read(b);
         p->later_in_bytes = 0;
     }
-    return p->tick_in_bytes >= TICK_BYTES_MAX;
+    return !work_may_continue(b);
 }
 
 static void
@@ -73,7 +71,6 @@ add_page_in(struct broker *b,
         backlog_page_in(b->state, q, &record.page_in, on_resident, &arrival);
         batch_add(b, lq, &record);
         q->totals.paged_in += builder->count;
-        b->pager.tick_in_bytes += builder->memory_bytes;
         b->pager.later_in_bytes += builder->memory_bytes;
         selective_wake(lq);
         dispatch_soon(b, lq);

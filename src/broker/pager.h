@@ -83,9 +83,8 @@ struct pager {
      * enough resident messages for another page-out. */
     struct list deep;
     struct selection selection;
-    uint64_t stored_bytes;  /* broker_stored_bytes() after the previous iteration. */
-    bool has_work;          /* True if page-out must continue in the next iteration. */
-    uint64_t tick_in_bytes; /* The bytes paged in during this iteration. */
+    uint64_t stored_bytes; /* broker_stored_bytes() after the previous iteration. */
+    bool has_work;         /* True if page-out must continue in the next iteration. */
     /* These two fields limit uncommitted page-in. later_in_bytes counts the bytes that
      * were paged in after the batch awaited_batch. When the count reaches a limit,
      * page-in pauses until that batch commits. */
@@ -174,8 +173,8 @@ bool pager_is_starved(const struct broker *b, const struct leader_queue *lq);
  * message keys that are not blocked, or of messages for a selective consumer. */
 bool pager_may_look_ahead(const struct broker *b, const struct queue *q);
 
-/* Returns true if page-in must wait for a later iteration, because this iteration has paged in
- * enough or too much of the earlier page-in is uncommitted. */
+/* Returns true if page-in must wait, because the current turn (broker/work.h) has
+ * ended or too much of the earlier page-in is uncommitted. */
 bool pager_is_throttled(struct broker *b);
 
 /* Works like pager_page_in(), and marks the messages with is_read_ahead. */

@@ -16,6 +16,7 @@ struct parked {
     struct list_node in_parking;
     struct rpc_msg *rpc; /* NULL while the request is being handled. */
     uint32_t queue;
+    uint64_t pass; /* The last pass that has reached this request. */
     /* The logged-in client, or NULL for an API request or an operator's request. */
     struct client *client;
     struct mail_list behind; /* The client's later requests. */
@@ -105,7 +106,7 @@ park(struct broker *b,
         p->actor = b->actor;
         set_arrival(b, p);
         list_push_back(&parking->requests, &p->in_parking);
-        if (!heap_is_linked(&parking->timer.node))
+        if (!timer_is_set(&parking->timer))
             timer_set(b, &parking->timer, b->clock.time_ms);
     } else if (b->clock.mono_ms - p->arrival_mono_ms >= max_ms) {
         return FAILURE_BACKLOG_SEARCH;
@@ -187,8 +188,8 @@ pop_behind(struct parked *p)
 }
 
 /* Handles the parked request p again, and then the requests that its client sent after
- * it. Returns true as soon as one of them is parked. Otherwise frees p and returns
- * false. */
+ * it. Returns true as soon as one of them is parked or must wait for another turn.
+ * Otherwise frees p and returns false. */
 static bool
 retry(struct broker *b, struct parked *p)
 {
@@ -202,11 +203,16 @@ retry(struct broker *b, struct parked *p)
         if (p->client == NULL && rpc->kind == RPC_ADMIN)
             handle_for_operator(b, p, CONTAINER_OF(rpc, struct request, rpc));
         else
-            broker_handle(b, rpc);
+            broker_handle_in_turn(b, rpc);
         if (p->rpc != NULL)
             break;
         rpc = pop_behind(p);
         set_arrival(b, p);
+        if (rpc != NULL && !work_may_continue(b)) {
+            p->rpc = rpc;
+            p->client->parked = p;
+            break;
+        }
     }
     b->parking.current = NULL;
     b->parking.current_rpc = NULL;
@@ -240,8 +246,15 @@ void
 parked_retry(struct broker *b)
 {
     struct parking *parking = &b->parking;
-    parking->pass++;
+    parking->pass += !parking->is_in_pass;
+    parking->is_in_pass = false;
     LIST_FOREACH_SAFE (node, &parking->requests) {
+        if (parked_of(node)->pass == parking->pass)
+            continue;
+        parking->is_in_pass = !work_may_continue(b);
+        if (parking->is_in_pass)
+            break;
+        parked_of(node)->pass = parking->pass;
         struct leader_queue *lq = queue_of_handles(b, parked_of(node));
         if (lq != NULL && lq->handles_pass == parking->pass)
             continue;

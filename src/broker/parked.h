@@ -29,7 +29,8 @@ struct parked;
 struct parking {
     struct list requests; /* The struct parked objects in order of arrival. */
     struct timer timer;
-    uint64_t pass; /* Counts the passes over the list. */
+    uint64_t pass;   /* Counts the passes over the list. */
+    bool is_in_pass; /* True if the last turn ended before its pass was complete. */
     /* The parked request that is being retried, and its element of `requests`. Both are
      * NULL outside a retry. */
     const struct rpc_msg *current_rpc;

@@ -188,6 +188,7 @@ find_largest(const struct broker *b,
              uint64_t idle_ms)
 {
     struct leader_queue *largest = NULL;
+    work_charge(b, WORK_VISIT_STEPS * b->state->queue_count);
     LIST_FOREACH (node, &b->state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         const struct producer *p = first_idle(leader_queue_of(q));

@@ -184,8 +184,8 @@ restore_client(struct broker *b, struct leader_queue *lq, const struct reattach 
     return true;
 }
 
-void
-broker_reattach(struct broker *b, struct reattach *attach)
+static void
+reattach(struct broker *b, struct reattach *attach)
 {
     struct rpc_msg *rpc = &attach->rpc;
     const struct queue *q = state_queue(b->state, attach->state.login_token.queue);
@@ -203,6 +203,15 @@ broker_reattach(struct broker *b, struct reattach *attach)
     if (!is_restored)
         outbox_close_unknown(b, rpc, batch_required_for_read(b));
     rpc_free(rpc);
+}
+
+void
+broker_reattach(struct broker *b, struct reattach *attach)
+{
+    work_start(b, WORK_REQUESTS, "reattach");
+    work_charge(b, WORK_DECISION_STEPS + WORK_VISIT_STEPS * attach->sent_count);
+    reattach(b, attach);
+    work_stop(b);
 }
 
 void

@@ -65,6 +65,7 @@ visit_entry(struct visit *visit, const struct tree_node *node)
     }
     struct message *copy = stored_message_load(s, q, &stored);
     enum scan_action action = visit->visit_cb(visit->ctx, copy);
+    work_charge(visit->b, WORK_VISIT_STEPS + entry->size_bytes / (8 * WORK_STEP_BYTES));
     if (action != SCAN_KEEP)
         stored_message_unload(s, copy);
     if (action == SCAN_PAGE_IN) {
@@ -262,6 +263,7 @@ merge(struct visit *visit,
         if (action == SCAN_STOP || action == SCAN_KEEP)
             return false;
         *seen = id;
+        work_charge(visit->b, WORK_VISIT_STEPS);
         next[source] = s->is_backward ? tree_prev(node) : tree_next(node);
     }
     return true;

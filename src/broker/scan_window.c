@@ -700,15 +700,14 @@ find_window(const struct broker *b, const struct scan_selection *s)
 static bool
 admit_walk(struct broker *b, const struct scan_selection *s)
 {
-    if (s->class != SCAN_FOR_HANDLES)
-        return true;
     uint64_t steps = s->queue == 0 ? b->state->queue_count + b->state->backlog_segments
                                    : state_queue(b->state, s->queue)->segments.count;
-    if (steps <= SHORT_WALK_STEPS)
-        return true;
-    if (is_used_up(b, b->scans.walks_us))
-        return false;
-    use_rate(b, &b->scans.walks_us, steps / WALK_STEPS_PER_US);
+    if (s->class == SCAN_FOR_HANDLES && steps > SHORT_WALK_STEPS) {
+        if (is_used_up(b, b->scans.walks_us))
+            return false;
+        use_rate(b, &b->scans.walks_us, steps / WALK_STEPS_PER_US);
+    }
+    work_charge(b, WORK_VISIT_STEPS * steps);
     return true;
 }
 

@@ -8,16 +8,12 @@
 
 #include "base/mem.h"
 #include "broker/expiry.h"
-#include "broker/filter_pace.h"
 #include "broker/selective_internal.h"
 
 #include <assert.h>
 
 /* Amounts of work, in the steps of filter/view.h. */
 #define TURN_STEPS     2048
-/* After this many steps of work (filter/view.h), the searches in a queue pause for at
- * least one millisecond. */
-#define QUANTUM_STEPS  65536
 #define LOOKUP_STEPS   16 /* The cost of finding a position among the waiting messages. */
 #define MESSAGE_STEPS  8 /* The cost of visiting a message. */
 #define CONSUMER_STEPS 2 /* The cost of visiting a consumer. */
@@ -163,20 +159,6 @@ apply_changes(struct searches *all)
 
 /* --- Turns --- */
 
-/* Charges the work of the queue's searches to its tenant's token bucket
- * (broker/filter_pace.h), and pauses the searches. After the pause, the queue may do
- * another QUANTUM_STEPS of work even if the tenant's other queues have emptied the
- * bucket again. The queues of one tenant therefore take turns. */
-static void
-pause_searches(struct broker *b, struct leader_queue *lq)
-{
-    uint64_t *pace_ns = &lq->queue->tenant->search_pace_ns;
-    filter_pace_charge(pace_ns, b->clock.mono_ms, lq->searches->steps);
-    lq->searches->steps = 0;
-    timer_set(b, &lq->timers[TIMER_SEARCH],
-              b->clock.time_ms + filter_pace_wait_ms(*pace_ns, b->clock.mono_ms));
-}
-
 static bool
 has_work(const struct searches *all)
 {
@@ -188,15 +170,16 @@ struct consumer *
 selective_next(struct broker *b, struct leader_queue *lq)
 {
     struct searches *all = lq->searches;
-    if (!has_work(all) || heap_is_linked(&lq->timers[TIMER_SEARCH].node))
+    if (!has_work(all) || timer_is_set(&lq->timers[TIMER_SEARCH]))
         return NULL;
-    if (all->steps >= QUANTUM_STEPS) {
-        pause_searches(b, lq);
-        return NULL;
-    }
     if (all->changes.has_any)
         apply_changes(all);
-    return ready_of(list_first(&all->active))->consumer;
+    struct consumer *consumer = ready_of(list_first(&all->active))->consumer;
+    if (scheduler_may_search(b, consumer->client->tenant))
+        return consumer;
+    lq->timers[TIMER_SEARCH].tenant = consumer->client->tenant;
+    timer_set_due(b, &lq->timers[TIMER_SEARCH]);
+    return NULL;
 }
 
 /* Returns the first message of this priority that the cursor has not passed, or NULL. */
@@ -314,7 +297,9 @@ selective_search(struct broker *b, struct consumer *consumer)
         m = examine(b, s, &steps, &is_finished);
         s->debt_steps += excess_u64(steps, TURN_STEPS);
     }
-    consumer->lq->searches->steps += steps;
+    struct searches *all = consumer->lq->searches;
+    scheduler_charge_search(b, consumer->client->tenant, all->steps + steps);
+    all->steps = 0;
     move_back(s, is_finished);
     if (!is_finished)
         consumer_move_back(consumer);
@@ -360,7 +345,7 @@ check_cursors(const struct broker *b, const struct selective *s)
         if (ended & priority_bit)
             continue;
         if (!has_passed(&s->cursors[m->fields.priority], m)) {
-            if (s->is_idle)
+            if (s->is_idle && !timer_is_due(b, &s->consumer->lq->timers[TIMER_DELAY]))
                 return "an idle selective consumer has not examined a ready message";
         } else if (!s->has_forgotten && waiting_key_allows(m, now_ms) &&
                    rules_would_accept(s, m)) {
@@ -388,8 +373,8 @@ selective_check(const struct broker *b, const struct leader_queue *lq)
     }
     if (ready != lq->ready_selective)
         return "the count of ready selective consumers is wrong";
-    if (has_work(all) && queue_delivers(lq->queue) && !list_is_linked(&lq->in_dirty) &&
-        !heap_is_linked(&lq->timers[TIMER_SEARCH].node) && !expiry_is_due(b, lq))
+    if (has_work(all) && queue_delivers(lq->queue) && !dispatch_is_scheduled(b, lq) &&
+        !timer_is_set(&lq->timers[TIMER_SEARCH]))
         return "a selective consumer must search, but no dispatch is scheduled";
     return NULL;
 }

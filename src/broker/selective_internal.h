@@ -49,7 +49,7 @@ struct searches {
     struct map groups;
     struct map exclusions;
     struct waiting_changes changes; /* queue.waiting_changes points to this member. */
-    /* The work since the tenant's pace was last charged, in the steps of filter/view.h. */
+    /* The work that the next search is charged for, in the steps of filter/view.h. */
     uint64_t steps;
 };
 

@@ -25,6 +25,7 @@
 /* A message's decoded properties are not cached if an evaluation took more steps of
  * work than this. That bounds the size of a cache entry. */
 #define CACHED_VIEW_STEPS    2048
+#define COMPILE_STEPS        16 /* The cost of compiling one byte of a selector. */
 #define HASH_STEPS           12 /* The cost of looking up a group or an exclusion. */
 
 /* The decoded properties of a message, which all selectors share. */
@@ -104,6 +105,7 @@ selective_compile(struct broker *b, uint64_t account, const struct blob *text)
 {
     struct predicate *selector =
         predicate_compile(FILTER_JMS_SELECTOR, blob_slice(text), NULL);
+    work_charge(b, COMPILE_STEPS * (uint64_t)text->size);
     account_add(&b->state->accounts, account, ACCOUNT_SELECTORS,
                 charged_bytes(selector));
     return selector;

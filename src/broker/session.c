@@ -24,8 +24,8 @@ consumer_new(struct leader_queue *lq, struct session *x)
     struct consumer *consumer = mem_calloc(1, sizeof *consumer);
     consumer->session = x;
     consumer->lq = lq;
-    consumer->restriction_end =
-        (struct timer){.kind = TIMER_RESTRICTION, .owner = consumer};
+    consumer->restriction_end = (struct timer){
+        .kind = TIMER_RESTRICTION, .owner = consumer, .tenant = lq->queue->tenant};
     x->leader = consumer;
     return consumer;
 }
@@ -393,7 +393,7 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
     assert(!tree_is_linked(&consumer->in_ready) &&
            !tree_is_linked(&consumer->in_saved));
     bool has_volatile = holds_volatile(x);
-    b->released += 1 + x->unacked_count;
+    work_charge(b, WORK_DECISION_STEPS * (1 + x->unacked_count));
     return_all_sent(b, consumer, ending);
     uint64_t timestamp_ms = batch_begin_now(b, false);
     struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
@@ -463,7 +463,7 @@ session_end_link(struct broker *b, struct client *c)
 {
     struct consumer *consumer = c->consumer;
     consumer_leave(b, consumer);
-    if (b->released < TICK_RELEASES_MAX || consumer->session->unacked_count == 0)
+    if (work_may_continue(b) || consumer->session->unacked_count == 0)
         consumer_end(b, consumer, ENDING_LOST);
     else
         consumer_save(b, consumer, true);
@@ -505,8 +505,7 @@ void
 sessions_expire(struct broker *b, struct leader_queue *lq)
 {
     struct tree_node *first;
-    while (b->released < TICK_RELEASES_MAX &&
-           (first = tree_first(&lq->saved)) != NULL) {
+    while (work_may_continue(b) && (first = tree_first(&lq->saved)) != NULL) {
         struct consumer *consumer = CONTAINER_OF(first, struct consumer, in_saved);
         if (session_deadline_ms(consumer->session) > b->clock.time_ms)
             break;

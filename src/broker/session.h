@@ -61,9 +61,9 @@ void sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting)
 /* Ends the client's session and requeues its unacked messages. None of them is
  * dead-lettered or suspected of crashing the consumer (broker/isolation.h). */
 void session_logout(struct broker *b, struct client *c);
-/* Ends an AMQP link's session and requeues its unacked messages. This work is limited
- * to TICK_RELEASES_MAX per iteration, because a closing connection can end thousands of
- * links at once. Beyond that limit, the session is saved as already expired, and
+/* Ends an AMQP link's session and requeues its unacked messages. A lost node can end
+ * thousands of links in one turn (broker/work.h). If the turn has ended,
+ * the session is saved as already expired, and
  * sessions_expire() ends it later. */
 void session_end_link(struct broker *b, struct client *c);
 /* Ends a connected or saved session at an operator's request, and requeues its unacked
@@ -75,7 +75,7 @@ void session_finish(struct broker *b, struct consumer *consumer);
  * timeout, the session is saved as already expired, so that its messages are treated
  * like those of any other lost consumer. */
 void session_drop(struct broker *b, struct client *c);
-/* Ends expired saved sessions, up to TICK_RELEASES_MAX per iteration. The caller must
+/* Ends expired saved sessions until the current turn (broker/work.h) ends. The caller must
  * call dispatch(). */
 void sessions_expire(struct broker *b, struct leader_queue *lq);
 

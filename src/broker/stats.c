@@ -127,19 +127,6 @@ trim(struct broker *b, struct leader_queue *lq, bool is_usage)
     add(b, &record);
 }
 
-/* Returns true if a statistics or usage row may be written in this iteration, which
- * allows TICK_ROWS_MAX rows. Otherwise sets the row's timer to a slightly later time.
- * The rows of all queues are due at the same moment, and this spreads the work over
- * several milliseconds. */
-static bool
-admit_row(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
-{
-    uint32_t ahead = b->rows++ / TICK_ROWS_MAX;
-    if (ahead > 0)
-        timer_set(b, &lq->timers[kind], b->clock.time_ms + ahead);
-    return ahead == 0;
-}
-
 static bool
 is_zero(const uint64_t *columns, uint32_t count)
 {
@@ -162,8 +149,6 @@ is_idle(const struct stats_history *rows, const uint64_t *columns, uint32_t coun
 void
 stats_row(struct broker *b, struct leader_queue *lq)
 {
-    if (!admit_row(b, lq, TIMER_STATS))
-        return;
     struct record record;
     record.type = RECORD_STATS_ROW;
     record.queue = lq->queue->number;
@@ -178,8 +163,6 @@ stats_row(struct broker *b, struct leader_queue *lq)
 void
 usage_row(struct broker *b, struct leader_queue *lq)
 {
-    if (!admit_row(b, lq, TIMER_USAGE))
-        return;
     struct record record;
     record.type = RECORD_USAGE_ROW;
     record.queue = lq->queue->number;

@@ -94,6 +94,7 @@ task_runner_new(struct broker *b,
     lq->task_runners[task->kind] = task_runner;
     task_runner->timer.kind = TIMER_TASK;
     task_runner->timer.owner = task_runner;
+    task_runner->timer.tenant = lq->queue->tenant;
     task_runner->lq = lq;
     task_runner->kind = task->kind;
     admin_job_begin(b, &task_runner->job,

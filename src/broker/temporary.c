@@ -19,10 +19,6 @@
 #define RANDOM_DIGITS 32
 #define SUFFIX_BYTES  (ID_DIGITS + 2 + RANDOM_DIGITS) /* The name after its prefix. */
 #define CHECK_MS      1000
-/* Deleting a queue counts as this many expired messages towards the limit
- * TICK_EXPIRED_MAX. A connection can own thousands of queues, and deleting them all in
- * one event loop iteration would take too long. */
-#define DELETION_COST 32
 
 /* --- Names --- */
 
@@ -111,6 +107,7 @@ links_of(struct broker *b, const struct leader_queue *lq, uint64_t owner)
     struct links links = {false, false, false};
     LIST_FOREACH (node, &lq->clients) {
         const struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+        work_charge(b, WORK_VISIT_STEPS);
         if (!c->is_link)
             continue;
         links.has_any = true;
@@ -164,15 +161,12 @@ void
 temporary_check(struct broker *b, struct leader_queue *lq)
 {
     uint64_t batch;
-    if (b->expired < TICK_EXPIRED_MAX && subscriber_unbind_orphan(b, lq->queue))
-        b->expired += DELETION_COST;
+    (void)subscriber_unbind_orphan(b, lq->queue);
     bool has_ended = temporary_has_ended(b, lq);
     timer_set(b, &lq->timers[TIMER_LIFETIME],
               b->clock.time_ms + (has_ended ? 1 : CHECK_MS));
-    if (!has_ended || b->expired >= TICK_EXPIRED_MAX)
-        return;
-    b->expired += DELETION_COST;
-    (void)!broker_delete_queue(b, slice_from_text(lq->queue->name), &batch);
+    if (has_ended)
+        (void)!broker_delete_queue(b, slice_from_text(lq->queue->name), &batch);
 }
 
 void

@@ -430,6 +430,9 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
     if (c != NULL && c->key != KEY_NONE)
         authz_actor(b, c, &x.actor);
     x.tenant = tenant_of_key(b->state, x.credential.key, NULL);
+    work_set_tenant(b, x.tenant);
+    work_charge(b, WORK_DECISION_STEPS *
+                       (t->target_count + t->send_count + t->settlement_count));
     unsigned code = check(&x);
     batch_tie(b, code == 0 && x.is_sync);
     if (code == 0)

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "broker/dead_letters.h"
+#include "broker/work.h"
 #include "diagnostics/sample.h"
 #include "queue/backlog.h"
 
@@ -87,14 +88,26 @@ store(uint32_t *stored, const uint64_t *sample, bool is_first)
 }
 
 void
-depths_sample(struct depths *d, const struct state *s, uint64_t now_ms)
+depths_sample(struct depths *d,
+              const struct state *s,
+              const struct broker *b,
+              uint64_t now_ms)
 {
-    uint64_t step = now_ms / DEPTHS_STEP_MS;
+    if (d->next_queue == 0)
+        d->step = now_ms / DEPTHS_STEP_MS;
+    uint64_t step = d->step;
     bool is_first = d->steps[step % DEPTHS_STEPS] != step;
-    struct queue_depths *ring = ring_of(tree_first(&d->queues));
-    d->steps[step % DEPTHS_STEPS] = step;
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    struct queue_depths *ring =
+        ring_of(tree_lower(&d->queues, &d->next_queue, false, by_number_cb));
+    for (const struct queue *q = state_queue_resume(s, d->next_queue); q != NULL;
+         q = state_queue_after(s, q)) {
+        while (ring != NULL && ring->number < q->number)
+            ring = drop(d, ring);
+        if (!work_may_continue(b)) {
+            d->next_queue = q->number;
+            return;
+        }
+        work_charge(b, WORK_DECISION_STEPS + WORK_VISIT_STEPS * q->segments.count);
         const uint64_t sample[SERIES_COUNT] = {
             [SERIES_DEPTH] = q->counts.messages - q->counts.dead,
             [SERIES_DEAD] = dead_letters_count(s, q),
@@ -104,8 +117,6 @@ depths_sample(struct depths *d, const struct state *s, uint64_t now_ms)
                 sample_age_ms(backlog_first_received_ms(q), now_ms) / 1000,
         };
         bool is_used = sample[SERIES_DEPTH] + sample[SERIES_DEAD] > 0;
-        while (ring != NULL && ring->number < q->number)
-            ring = drop(d, ring);
         if (ring == NULL || ring->number != q->number) {
             struct queue_depths *added =
                 is_used ? mem_try_calloc(1, sizeof *added) : NULL;
@@ -124,6 +135,8 @@ depths_sample(struct depths *d, const struct state *s, uint64_t now_ms)
     }
     while (ring != NULL)
         ring = drop(d, ring);
+    d->next_queue = 0;
+    d->steps[step % DEPTHS_STEPS] = step;
 }
 
 void

@@ -18,12 +18,16 @@
 #define DEPTHS_STEP_MS 15000
 #define DEPTHS_STEPS   240
 
+struct broker;
+
 struct depths {
     struct tree queues; /* The queues that have a history, ordered by queue number. */
     /* The number of the step that each position of the ring buffers currently holds.
      * Steps are time intervals that are numbered from 1970, and a step's position is
      * its number modulo DEPTHS_STEPS. */
     uint64_t steps[DEPTHS_STEPS];
+    uint32_t next_queue; /* The number at which an unfinished sample continues, or 0. */
+    uint64_t step;       /* The step in which the latest sample began. */
 };
 
 /* Initializes an empty history. */
@@ -32,10 +36,15 @@ void depths_init(struct depths *d);
 /* Frees the history of all queues. */
 void depths_fini(struct depths *d);
 
-/* Samples all queues at the cluster time now_ms. Frees the history of queues that were
- * deleted or have been empty for an hour. The cost is proportional to the number of queues
- * and backlog segments. If memory is short, a queue's history starts at a later sample. */
-void depths_sample(struct depths *d, const struct state *s, uint64_t now_ms);
+/* Starts or continues a sample of all queues at the cluster time now_ms. Sets d->next_queue if the
+ * current turn of the work budget (broker/work.h) ends first.
+ *
+ * Frees the history of queues that were deleted or have been empty for an hour. If memory is short,
+ * a queue's history starts at a later sample. */
+void depths_sample(struct depths *d,
+                   const struct state *s,
+                   const struct broker *b,
+                   uint64_t now_ms);
 
 /* Writes the JSON member "depth_history" for the given number of steps (at most
  * DEPTHS_STEPS), ending with the step that contains the cluster time now_ms. */

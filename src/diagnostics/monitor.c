@@ -3,6 +3,7 @@
 #include "diagnostics/monitor.h"
 
 #include "base/mem.h"
+#include "broker/work.h"
 #include "queue/task.h"
 
 #include <string.h>
@@ -186,17 +187,6 @@ record_changes(struct monitored_queue *sq, const struct queue *q, uint64_t now_m
     }
 }
 
-/* Returns the last time at which a scan saw any running import advance, or 0. */
-static uint64_t
-imports_advanced_ms(const struct monitor *v)
-{
-    uint64_t latest_ms = 0;
-    for (const struct monitored_queue *sq = NULL; (sq = monitor_next(v, sq)) != NULL;)
-        if (!uuid_is_zero(&sq->sample.import_task))
-            latest_ms = max_u64(latest_ms, sq->sample.advanced_ms);
-    return latest_ms;
-}
-
 /* Returns true if q's running import has all its messages. Such an import may be waiting for
  * other imports, because a move opens its queues only after it has copied all of them. */
 static bool
@@ -206,35 +196,56 @@ may_await_other_imports(const struct queue *q)
     return task != NULL && task->moved == task->total;
 }
 
+static void
+scan_queue(struct monitor *v,
+           struct monitored_queue *sq,
+           const struct state *s,
+           const struct broker *b,
+           const struct queue *q,
+           uint64_t now_ms)
+{
+    enum fence_phase move_phase = sq->sample.move_phase;
+    uint64_t import_bytes = sq->sample.import_bytes;
+    sample_read_queue(&sq->sample, s, b, q, now_ms);
+    if (sq->sample.move_phase != move_phase || sq->sample.import_bytes != import_bytes)
+        sq->sample.advanced_ms = now_ms;
+    else if (may_await_other_imports(q))
+        sq->sample.advanced_ms = max_u64(sq->sample.advanced_ms, v->imports_ms[0]);
+    if (!uuid_is_zero(&sq->sample.import_task))
+        v->imports_ms[1] = max_u64(v->imports_ms[1], sq->sample.advanced_ms);
+    if (broker_is_leading(b)) {
+        record_changes(sq, q, now_ms);
+        find_slowest(sq, q, 1 + ROUND_SESSIONS / s->queue_count, now_ms);
+        problems_check_queue(&sq->problems, &sq->sample, now_ms);
+    }
+    work_charge(b, 4 * WORK_DECISION_STEPS +
+                       WORK_VISIT_STEPS * (q->segments.count + q->subscription_count));
+}
+
 void
 monitor_queues(struct monitor *v,
                const struct state *s,
                const struct broker *b,
                uint64_t now_ms)
 {
-    struct monitored_queue *sq = monitored(tree_first(&v->queues));
-    uint64_t imports_ms = imports_advanced_ms(v);
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    struct monitored_queue *sq =
+        monitored(tree_lower(&v->queues, &v->next_queue, false, by_number_cb));
+    for (const struct queue *q = state_queue_resume(s, v->next_queue); q != NULL;
+         q = state_queue_after(s, q)) {
         sq = drop_below(v, sq, q->number);
+        if (!work_may_continue(b)) {
+            v->next_queue = q->number;
+            return;
+        }
         if (sq == NULL || sq->number != q->number)
             sq = add_queue(v, q, now_ms);
-        enum fence_phase move_phase = sq->sample.move_phase;
-        uint64_t import_bytes = sq->sample.import_bytes;
-        sample_read_queue(&sq->sample, s, b, q, now_ms);
-        if (sq->sample.move_phase != move_phase ||
-            sq->sample.import_bytes != import_bytes)
-            sq->sample.advanced_ms = now_ms;
-        else if (may_await_other_imports(q))
-            sq->sample.advanced_ms = max_u64(sq->sample.advanced_ms, imports_ms);
-        if (broker_is_leading(b)) {
-            record_changes(sq, q, now_ms);
-            find_slowest(sq, q, 1 + ROUND_SESSIONS / s->queue_count, now_ms);
-            problems_check_queue(&sq->problems, &sq->sample, now_ms);
-        }
+        scan_queue(v, sq, s, b, q, now_ms);
         sq = monitored(tree_next(&sq->in_monitor));
     }
     drop_below(v, sq, UINT64_MAX);
+    v->next_queue = 0;
+    v->imports_ms[0] = v->imports_ms[1];
+    v->imports_ms[1] = 0;
     if (v->since_ms == 0)
         v->since_ms = now_ms;
     v->at_ms = now_ms;

@@ -4,7 +4,8 @@
  *
  * The monitor's data is not replicated. A new leader starts its rates from scratch and
  * reports when it began measuring. A scan costs O(queues + subscriptions), regardless of
- * the number of messages and sessions. Core thread only. */
+ * the number of messages and sessions, and takes as many turns of the work budget (broker/work.h) as
+ * it needs. Core thread only. */
 #ifndef HF_DIAGNOSTICS_MONITOR_H
 #define HF_DIAGNOSTICS_MONITOR_H
 
@@ -40,8 +41,12 @@ struct monitor {
     struct problems cluster_problems;
     struct problems node_problems[LIMIT_PEERS]; /* Indexed like cluster.nodes. */
     struct tree queues;                         /* Ordered by queue number. */
-    uint64_t since_ms;  /* The time of the first queue scan, or 0 if there was none. */
-    uint64_t at_ms;     /* The time of the last queue scan. */
+    uint64_t since_ms;   /* The time of the first queue scan, or 0 if there was none. */
+    uint64_t at_ms;      /* The time at which the last queue scan ended. */
+    uint32_t next_queue; /* The number at which an unfinished scan continues, or 0. */
+    /* The last time at which a running import advanced, according to the last complete scan [0] and
+     * to the current one [1]. 0 if it has found no import. */
+    uint64_t imports_ms[2];
     struct cache cache; /* Cleared by every scan. */
 };
 
@@ -56,7 +61,8 @@ void monitor_clear(struct monitor *v);
 void monitor_cluster(struct monitor *v,
                      const struct cluster_sample *sample,
                      uint64_t now_ms);
-/* Scans all queues and clears the cache. If the broker is not leading, the scan updates
+/* Starts or continues a scan of all queues, until the current turn of the work budget ends. Clears
+ * the cache if the scan is complete, and otherwise sets v->next_queue. If the broker is not leading, the scan updates
  * only the counts and computes no rates or problems. */
 void monitor_queues(struct monitor *v,
                     const struct state *s,

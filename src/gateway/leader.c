@@ -342,7 +342,7 @@ end_probed(struct gateway_leader *h, struct gateway_peer *s)
         channel_put(&s->channel, mem_copy(&closed, sizeof closed));
         closed.rpc.kind = RPC_CLOSED;
         closed.rpc.origin = s->origin;
-        broker_handle(h->options.broker, mem_copy(&closed, sizeof closed));
+        broker_handle_in_turn(h->options.broker, mem_copy(&closed, sizeof closed));
     }
     bytes_fini(&s->probed);
 }

@@ -131,6 +131,11 @@ struct metrics {
     struct memory memory;
     uint64_t admitted_bytes; /* The part of memory.messages_bytes that is in use. */
     bool has_memory_pressure;
+    struct {
+        uint64_t longest_us;
+        uint64_t max_steps;
+        uint64_t limit_steps;
+    } iteration;
     struct commit_watch watch;
     struct rlog_members members;
     bool accepts_clients;

@@ -366,6 +366,22 @@ put_net(struct prom *p, const struct metrics *m)
 }
 
 static void
+put_iterations(struct prom *p, const struct metrics *m)
+{
+    prom_family(
+        p, "holdfast_iteration_seconds_max", PROM_GAUGE,
+        "The longest iteration of the core thread in the last one to two minutes.");
+    prom_begin(p);
+    prom_seconds_of_us(p, m->iteration.longest_us);
+    prom_single(p, "holdfast_iteration_steps_max", PROM_GAUGE,
+                "The most steps of work in one iteration since the node started.",
+                m->iteration.max_steps);
+    prom_single(p, "holdfast_iteration_steps_limit", PROM_GAUGE,
+                "The steps of work that no iteration should exceed.",
+                m->iteration.limit_steps);
+}
+
+static void
 put_memory(struct prom *p, const struct metrics *m)
 {
     prom_single(p, "holdfast_memory_limit_bytes", PROM_GAUGE,
@@ -818,5 +834,6 @@ metrics_text(const struct metrics *m,
     put_certificates(&p, m);
     put_process(&p, process);
     put_memory(&p, m);
+    put_iterations(&p, m);
     put_problems(&p, m);
 }

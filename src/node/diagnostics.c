@@ -6,6 +6,7 @@
 #include "node/diagnostics.h"
 
 #include "base/text.h"
+#include "broker/work.h"
 #include "node/bootstrap.h"
 #include "node/certificates.h"
 #include "node/members.h"
@@ -262,8 +263,11 @@ diagnostics_time_ms(const struct node *n)
 static void
 scan_queues(struct node *n)
 {
-    monitor_queues(&n->diagnostics.monitor, replica_state(n->replica),
-                   replica_broker(n->replica), diagnostics_time_ms(n));
+    struct broker *b = replica_broker(n->replica);
+    work_start(b, WORK_MONITOR, "health-monitor");
+    monitor_queues(&n->diagnostics.monitor, replica_state(n->replica), b,
+                   diagnostics_time_ms(n));
+    work_stop(b);
 }
 
 static void
@@ -297,10 +301,34 @@ static void
 measure_depths(struct node *n, const struct replica_status *status)
 {
     const struct rlog_status *log = &status->log;
-    if (!replica_accepts_clients(n->replica) || log->is_recovering || log->is_rejoining)
+    if (!replica_accepts_clients(n->replica) || log->is_recovering ||
+        log->is_rejoining) {
+        n->diagnostics.depths.next_queue = 0;
         return;
+    }
     uint64_t time_ms = (uint64_t)((int64_t)node_wall_ms() - status->node_skew_ms);
-    depths_sample(&n->diagnostics.depths, replica_state(n->replica), time_ms);
+    struct broker *b = replica_broker(n->replica);
+    work_start(b, WORK_MONITOR, "depth-history");
+    depths_sample(&n->diagnostics.depths, replica_state(n->replica), b, time_ms);
+    work_stop(b);
+}
+
+bool
+diagnostics_is_scanning(const struct diagnostics *r)
+{
+    return r->monitor.next_queue != 0 || r->depths.next_queue != 0;
+}
+
+static void
+continue_scans(struct node *n)
+{
+    if (n->diagnostics.depths.next_queue != 0) {
+        struct replica_status status;
+        replica_get_status(n->replica, &status);
+        measure_depths(n, &status);
+    }
+    if (n->diagnostics.monitor.next_queue != 0)
+        scan_queues(n);
 }
 
 bool
@@ -309,8 +337,10 @@ node_diagnostics_tick(struct node *n, uint64_t now_ms)
     struct diagnostics *r = &n->diagnostics;
     struct replica_status status;
     follow_leadership(n);
-    if (now_ms < r->due_ms)
+    if (now_ms < r->due_ms) {
+        continue_scans(n);
         return false;
+    }
     r->due_ms = now_ms + MONITOR_SCAN_MS;
     measure_disk(n, now_ms);
     replica_get_status(n->replica, &status);
@@ -337,7 +367,11 @@ diagnostics_monitor(struct node *n)
     scan_cluster(n, &status, node_now_ms());
     if (r->monitor.at_ms == 0 ||
         (r->leadership == 0 &&
-         diagnostics_time_ms(n) - r->monitor.at_ms >= MONITOR_SCAN_MS))
-        scan_queues(n);
+         diagnostics_time_ms(n) - r->monitor.at_ms >= MONITOR_SCAN_MS)) {
+        /* The command needs a complete scan. Its report visits every queue anyway. */
+        do
+            scan_queues(n);
+        while (r->monitor.next_queue != 0);
+    }
     return &r->monitor;
 }

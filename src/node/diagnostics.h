@@ -46,9 +46,11 @@ void diagnostics_init(struct diagnostics *r);
 
 /* Frees the monitor's data and the depth history. */
 void diagnostics_fini(struct diagnostics *r);
-/* Runs a scan if one is due. Call it in every event loop iteration. Returns true if the
+/* Starts a scan if one is due, or continues it. Call it in every event loop iteration. Returns true if the
  * caller should now request the health values of the monitored nodes. */
 bool node_diagnostics_tick(struct node *n, uint64_t now_ms);
+/* Returns true if a scan is unfinished, so the next iteration should follow at once. */
+bool diagnostics_is_scanning(const struct diagnostics *r);
 /* Returns the monitor for a command that runs on this node. Refreshes the cluster
  * sample, and scans the queues if their data is missing or out of date. */
 const struct monitor *diagnostics_monitor(struct node *n);

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/memory.h"
 #include "broker/paging.h"
+#include "broker/work.h"
 #include "node/bootstrap.h"
 #include "node/members.h"
 #include "node/node.h"
@@ -269,6 +270,9 @@ metrics_collect(struct node *n)
     m->memory = n->memory;
     m->admitted_bytes = account_admitted_bytes(&s->accounts.sum);
     m->has_memory_pressure = n->has_memory_pressure;
+    m->iteration.longest_us = iteration_watch_longest_us(&n->iteration_watch);
+    m->iteration.max_steps = n->iteration_watch.max_steps;
+    m->iteration.limit_steps = work_iteration_max_steps(b);
     m->watch = n->watch;
     rlog_get_members(replica_rlog(n->replica), &m->members);
     m->accepts_clients = n->accepts_clients;

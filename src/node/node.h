@@ -12,6 +12,7 @@
 #include "metrics/metrics.h"
 #include "net/net.h"
 #include "node/diagnostics.h"
+#include "node/iteration_watch.h"
 #include "node/keyring.h"
 #include "node/progress.h"
 #include "node/sd_notify.h"
@@ -124,6 +125,7 @@ struct node {
     uint64_t stop_last_term;
     /* The deadline for draining clients, or 0 if not draining. */
     uint64_t drain_until_ms;
+    struct iteration_watch iteration_watch;
     struct notify notify;
     struct startup startup;
     struct bootstrap bootstrap;

@@ -99,7 +99,7 @@ queue_set_settings(struct state *s,
             undo->setting.old = q->settings[id];
             undo->setting.old_changed_ms = q->changed_ms;
         }
-        index_set_setting(q, id, set->items[i].value);
+        index_set_setting(s, q, id, set->items[i].value);
     }
     if (set->count > 0)
         q->changed_ms = now_ms;

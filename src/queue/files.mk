@@ -60,4 +60,5 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/topic_fields.h \
 	src/queue/undo.c src/queue/undo.h \
 	src/queue/undo_records.h \
-	src/queue/waiting.c src/queue/waiting.h
+	src/queue/waiting.c src/queue/waiting.h \
+	src/queue/work_steps.h

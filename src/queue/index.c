@@ -378,6 +378,30 @@ compare_sessions(const struct tree_node *a, const struct tree_node *b)
                        CONTAINER_OF(b, struct session, in_session_order)->number);
 }
 
+static uint64_t
+dead_source_key(const struct tree_node *node)
+{
+    const struct queue *q = CONTAINER_OF(node, struct queue, in_dead_sources);
+    return q->settings[SETTING_DEAD_LETTER_QUEUE] << 32 | q->number;
+}
+
+int
+queue_compare_dead_targets(const struct tree_node *a, const struct tree_node *b)
+{
+    return (dead_source_key(a) > dead_source_key(b)) -
+           (dead_source_key(a) < dead_source_key(b));
+}
+
+/* Updates s->dead_sources after q was added or removed, or got another dead-letter queue. */
+static void
+update_dead_sources(struct state *s, struct queue *q)
+{
+    if (tree_is_linked(&q->in_dead_sources))
+        tree_remove(&s->dead_sources, &q->in_dead_sources);
+    if (!q->is_deleted && q->settings[SETTING_DEAD_LETTER_QUEUE] != 0)
+        tree_insert(&s->dead_sources, &q->in_dead_sources);
+}
+
 int
 queue_compare_names(const struct tree_node *a, const struct tree_node *b)
 {
@@ -422,6 +446,7 @@ index_add_queue(struct state *s, struct queue *q)
     tree_insert(&s->names, &q->in_names);
     s->deleted_queues -= q->is_deleted;
     q->is_deleted = false;
+    update_dead_sources(s, q);
     q->accounts = &s->accounts;
     q->all_bytes = &s->messages_bytes;
     q->dedicated_bytes = &s->dedicated_bytes;
@@ -448,6 +473,7 @@ index_remove_queue(struct state *s, struct queue *q)
     map_remove(&s->by_number, &q->in_by_number);
     tree_remove(&s->names, &q->in_names);
     q->is_deleted = true;
+    update_dead_sources(s, q);
     s->deleted_queues++;
     raise_max_id(&s->max_untracked_id, &q->max_moved_id);
     s->queue_count--;
@@ -463,7 +489,7 @@ index_remove_queue(struct state *s, struct queue *q)
 }
 
 void
-index_set_setting(struct queue *q, enum setting_id id, uint64_t value)
+index_set_setting(struct state *s, struct queue *q, enum setting_id id, uint64_t value)
 {
     assert((id != SETTING_KEY_MODE || q->settings[id] == value ||
             q->counts.messages == 0) &&
@@ -471,6 +497,8 @@ index_set_setting(struct queue *q, enum setting_id id, uint64_t value)
     q->settings[id] = value;
     if (id == SETTING_KEY_LIMIT)
         keys_limit_changed(q);
+    else if (id == SETTING_DEAD_LETTER_QUEUE)
+        update_dead_sources(s, q);
 }
 
 /* Frees all messages of a tree. Links them into a list first, because a tree cannot be

@@ -125,6 +125,8 @@ void session_set_fields(struct session *x, const struct session_fields *fields);
 
 /* Allocates a queue that has no references (pins) and does not belong to a state. */
 struct queue *queue_new(uint32_t number) __attribute__((returns_nonnull));
+/* Compares two queues for state->dead_sources. */
+int queue_compare_dead_targets(const struct tree_node *a, const struct tree_node *b);
 /* Compares two queues by name, for state->names. */
 int queue_compare_names(const struct tree_node *a, const struct tree_node *b);
 /* Adds a queue to the state, which takes a reference (pin) to it. */
@@ -134,7 +136,8 @@ void index_add_queue(struct state *s, struct queue *q);
  * A topic must have no subscriptions. */
 void index_remove_queue(struct state *s, struct queue *q);
 /* Changes a setting and updates the indexes that depend on it. */
-void index_set_setting(struct queue *q, enum setting_id id, uint64_t value);
+void
+index_set_setting(struct state *s, struct queue *q, enum setting_id id, uint64_t value);
 /* Releases a reference to a queue. Releasing the last one frees the queue and its
  * contents. */
 void queue_unpin(struct state *s, struct queue *q);

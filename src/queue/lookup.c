@@ -94,14 +94,38 @@ queue_dead_letters(const struct state *s, const struct queue *q)
     return q->counts.dead + (target == NULL ? 0 : target->counts.messages);
 }
 
+static int
+compare_dead_target(const void *key, const struct tree_node *node)
+{
+    uint64_t a = *(const uint32_t *)key;
+    uint64_t b = CONTAINER_OF(node, struct queue, in_dead_sources)
+                     ->settings[SETTING_DEAD_LETTER_QUEUE];
+    return (a > b) - (a < b);
+}
+
 bool
 queue_is_dead_target(const struct state *s, const struct queue *q)
 {
+    return tree_find(&s->dead_sources, &q->number, compare_dead_target) != NULL;
+}
+
+struct queue *
+state_queue_resume(const struct state *s, uint32_t number)
+{
+    struct queue *q = state_queue(s, number);
+    if (q != NULL)
+        return q;
     LIST_FOREACH (node, &s->queues)
-        if (CONTAINER_OF(node, struct queue, in_state)
-                ->settings[SETTING_DEAD_LETTER_QUEUE] == q->number)
-            return true;
-    return false;
+        if (CONTAINER_OF(node, struct queue, in_state)->number > number)
+            return CONTAINER_OF(node, struct queue, in_state);
+    return NULL;
+}
+
+struct queue *
+state_queue_after(const struct state *s, const struct queue *q)
+{
+    struct list_node *next = q->in_state.next;
+    return next == &s->queues.head ? NULL : CONTAINER_OF(next, struct queue, in_state);
 }
 
 static int

@@ -252,6 +252,7 @@ struct queue {
     struct map_node in_by_name;
     struct map_node in_by_number;
     struct tree_node in_names;
+    struct tree_node in_dead_sources;
     uint32_t number; /* The queue id, which is above 0 and never reused. */
     /* The reference count. The state, the undo log and a snapshot in progress can each
      * hold a reference. */

@@ -21,6 +21,7 @@ state_new(void)
     map_init(&s->by_name);
     map_init(&s->by_number);
     tree_init(&s->names, queue_compare_names);
+    tree_init(&s->dead_sources, queue_compare_dead_targets);
     subscriptions_init(s);
     tenants_init(s);
     access_init(s);

@@ -77,7 +77,9 @@ struct state {
     struct list queues; /* Ordered by queue number. */
     struct map by_name;
     struct map by_number;
-    struct tree names;  /* The queues, ordered by name. */
+    struct tree names; /* The queues, ordered by name. */
+    /* The queues that have a dead-letter queue, ordered by its number and then by their own. */
+    struct tree dead_sources;
     struct tree access; /* The access keys (queue/access.h). */
     struct map access_by_number;
     uint32_t next_key;   /* The number for the next new access key. */
@@ -130,6 +132,9 @@ struct state {
     /* The undo log for rolling back uncommitted changes (queue/undo.h). NULL except on
      * the leader. */
     struct undo_log *undo_log;
+    /* The work of the current turn (broker/work.h). It is counted here, so that the undo log can
+     * charge every change. Not replicated. */
+    uint64_t work_steps;
     struct snapshot *snapshot; /* The snapshot in progress, or NULL. */
     struct events *events; /* The audit events and notifications (queue/events.h). */
     /* Called for each RECORD_LOGGED_REPLIES record, which carries replies to client
@@ -221,8 +226,13 @@ struct queue *queue_dead_target(const struct state *s, const struct queue *q);
 /* Returns the number of dead letters in q plus the number of all messages in its
  * dead-letter queue. */
 uint64_t queue_dead_letters(const struct state *s, const struct queue *q);
-/* Returns true if any queue names q as its dead-letter queue. O(queues). */
+/* Returns true if any queue names q as its dead-letter queue. */
 bool queue_is_dead_target(const struct state *s, const struct queue *q);
+/* Returns the queue with the lowest number that is at least `number`, or NULL. It resumes a walk
+ * over s->queues, and takes O(queues) only if the queue with that number has been deleted. */
+struct queue *state_queue_resume(const struct state *s, uint32_t number);
+/* Returns the queue that follows q in s->queues, or NULL. */
+struct queue *state_queue_after(const struct state *s, const struct queue *q);
 /* Returns the first queue whose name sorts at or after `name`, or NULL. If `strictly`
  * is true, skips an exact match. */
 struct queue *state_queue_from(const struct state *s, struct slice name, bool strictly);

@@ -21,6 +21,8 @@ tenant_new(struct state *s)
 {
     struct tenant *t = mem_calloc(1, sizeof *t);
     t->refs = 1;
+    list_init(&t->timers.timers);
+    list_init(&t->searches.timers);
     t->accounts = &s->accounts;
     list_push_back(&s->tenants, &t->in_tenants);
     return t;

@@ -12,6 +12,7 @@
 #ifndef HF_QUEUE_TENANT_H
 #define HF_QUEUE_TENANT_H
 
+#include "base/heap.h"
 #include "queue/state.h"
 
 /* The id of the anonymous tenant. No access key id contains parentheses. */
@@ -27,6 +28,15 @@ struct tenant_rate {
     uint64_t refilled_ms; /* The monotonic time of the last refill. */
     /* The messages or bytes that were admitted since the rate was last measured. */
     uint64_t recent;
+};
+
+/* The due timers of one tenant that wait for their turn on the leader (broker/timer.h). */
+struct run_queue {
+    struct list timers;
+    struct heap_node node;
+    /* Grows with the work that the timers have done. The run queue with the lowest value is next.
+     * For searches it is a token bucket (broker/filter_pace.h). */
+    uint64_t served;
 };
 
 struct tenant {
@@ -50,13 +60,11 @@ struct tenant {
     struct tenant_rate message_rate;
     struct tenant_rate byte_rate;
     /* Leader only. Token buckets (broker/filter_pace.h) that limit the time spent on evaluating
-     * filters for this tenant. There is one each for publishes, for reading archived messages, and
-     * for consumers that search a queue for matching messages (broker/selective.h). */
+     * filters for this tenant. There is one for publishes and one for reading archived messages. */
     uint64_t publish_filter_pace_ns;
     uint64_t archive_filter_pace_ns;
-    uint64_t search_pace_ns;
-    /* A token bucket that limits the work of the tenant's AMQP queue browsers (broker/browser.h). */
-    uint64_t browse_pace_ns;
+    struct run_queue timers;
+    struct run_queue searches; /* The timers of selectors and browsers. */
     /* The requests that this node has rejected because of each quota (broker/quota.h). */
     uint64_t rejected[QUOTA_COUNT];
     /* The values of `rejected` when the node last logged them. */

@@ -18,6 +18,7 @@
 #include "queue/subscription.h"
 #include "queue/topic.h"
 #include "queue/undo_records.h"
+#include "queue/work_steps.h"
 
 #include <assert.h>
 #include <string.h>
@@ -88,6 +89,7 @@ undo_log_add(struct state *s, enum undo_kind kind)
     if (j->count == j->capacity)
         grow(j);
     j->count++;
+    s->work_steps += WORK_CHANGE_STEPS;
     struct undo_record *undo = at(j, j->count - 1);
     memset(undo, 0, sizeof *undo);
     undo->kind = kind;
@@ -334,7 +336,7 @@ undo_one(struct state *s, const struct undo_record *undo)
         s->queue_cache_version++;
         break;
     case UNDO_SETTING:
-        index_set_setting(undo->setting.queue, undo->setting.id, undo->setting.old);
+        index_set_setting(s, undo->setting.queue, undo->setting.id, undo->setting.old);
         undo->setting.queue->changed_ms = undo->setting.old_changed_ms;
         undo->setting.queue->changed = ++s->queue_cache_version;
         break;

@@ -48,6 +48,7 @@ struct replica {
     struct broker *broker;
     struct gateway *gateway;
     struct gateway_leader *gateway_leader;
+    bool is_remote_next; /* True if the next request is taken from another node. */
     struct body_refs body_refs;
     struct gateway_sender sender;
     /* The newest commit index that the leader has reported in a frame to this node's

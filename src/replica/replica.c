@@ -7,6 +7,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "broker/work.h"
 #include "queue/format_version.h"
 #include "queue/undo.h"
 #include "replica/internal.h"
@@ -338,6 +339,7 @@ void
 replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
 {
     r->now_ms = now_ms;
+    work_begin_iteration(r->broker);
     replica_tick_clock(r, own_wall_ms);
     check_fenced(r, now_ms);
     r->last_iteration_ms = now_ms;

@@ -3,6 +3,7 @@
 #include "replica/internal.h"
 
 #include "base/limits.h"
+#include "broker/work.h"
 
 void
 serving_open(struct replica *r, const struct replica_options *options)
@@ -80,16 +81,24 @@ broker_accepts_events(const struct replica *r)
     return r->phase == PHASE_LEADING && replica_accepts_requests(r);
 }
 
-/* Passes waiting requests to the broker, alternating between local and remote
- * clients. */
+/* Requests beyond the work budget wait in their gateways. replica_accepts_requests() remains true,
+ * so that the requests of other nodes cannot keep those of this node out of its gateway. */
+static bool
+may_forward(const struct replica *r)
+{
+    return broker_accepts_events(r) && work_may_start(r->broker, WORK_REQUESTS);
+}
+
+/* Passes waiting requests to the broker, alternating between local and remote clients. */
 static void
 forward_all(struct replica *r)
 {
-    for (bool has_more = true;
-         /* The number of waiting requests bounds this loop. */
-         has_more && broker_accepts_events(r);) {
-        has_more = gateway_leader_forward_local(r->gateway_leader);
-        has_more = gateway_leader_forward_remote(r->gateway_leader) || has_more;
+    for (unsigned idle = 0; idle < 2 && may_forward(r);) {
+        bool has_forwarded = r->is_remote_next
+                                 ? gateway_leader_forward_remote(r->gateway_leader)
+                                 : gateway_leader_forward_local(r->gateway_leader);
+        idle = has_forwarded ? 0 : idle + 1;
+        r->is_remote_next = !r->is_remote_next;
     }
 }
 
@@ -112,7 +121,7 @@ void
 replica_handle(struct replica *r, struct rpc_msg *rpc)
 {
     gateway_handle(r->gateway, rpc);
-    if (broker_accepts_events(r))
+    if (may_forward(r))
         (void)gateway_leader_forward_local(r->gateway_leader);
 }
 

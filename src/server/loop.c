@@ -16,6 +16,7 @@
 #include "admin/json_request.h"
 #include "admin/socket.h"
 #include "base/version.h"
+#include "broker/work.h"
 #include "net/auth_log.h"
 #include "node/bootstrap.h"
 #include "node/certificates.h"
@@ -165,6 +166,7 @@ tick_cb(uv_prepare_t *prepare)
     struct node *n = prepare->data;
     if (n->is_failed)
         return;
+    iteration_watch_begin(n);
     /* Read the wall clock before the monotonic clock, as replica_tick() requires. */
     uint64_t wall_ms = node_wall_ms();
     uint64_t now = node_now_ms();
@@ -172,7 +174,9 @@ tick_cb(uv_prepare_t *prepare)
     node_create_initial_key(n);
     handle_mail(n);
     handle_passwords(n, now);
+    iteration_watch_end_phase(&n->iteration_watch, "timers-and-requests");
     replica_end_iteration(n->replica, now);
+    iteration_watch_end_phase(&n->iteration_watch, "log-and-snapshot");
     if (n->is_failed)
         return;
     watch(n);
@@ -187,13 +191,17 @@ tick_cb(uv_prepare_t *prepare)
     node_watch_memory(n, now);
     node_log_rejections(n, now);
     bool has_work = send_rpcs(n);
+    iteration_watch_end_phase(&n->iteration_watch, "output");
     control_tick(n->control, now);
     has_work = http_dispatcher_tick(n->http_dispatcher) || has_work;
     certificates_tick(n, now);
     endpoints_tick(n->endpoints, now);
     node_watch_start(n, now);
     node_shutdown_step(n, now);
+    has_work = has_work || diagnostics_is_scanning(&n->diagnostics) ||
+               !work_may_start(replica_broker(n->replica), WORK_COMMANDS);
     arm_timer(n, wall_ms, has_work);
+    iteration_watch_end_phase(&n->iteration_watch, "commands-and-metrics");
 }
 
 static void

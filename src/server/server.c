@@ -165,6 +165,7 @@ open_loop(struct node *n)
     if (uv_loop_init(&n->loop) != 0)
         return ST_NOMEM;
     n->loop.data = n;
+    (void)uv_loop_configure(&n->loop, UV_METRICS_IDLE_TIME);
     (void)uv_prepare_init(&n->loop, &n->prepare);
     (void)uv_timer_init(&n->loop, &n->timer);
     n->prepare.data = n->timer.data = n->wakeup.data = n;

@@ -187,6 +187,11 @@ enum broken {
     BROKEN_ADMIT_PROGRESS,
     BROKEN_ADMIT_CATCH_UP,
 
+    /* The mutants of tests/sim/checker_work.c. */
+    BROKEN_WORK_TIMERS,
+    BROKEN_WORK_REQUESTS,
+    BROKEN_WORK_TURN,
+
     /* The mutants of tests/sim/client_move.c. */
     BROKEN_FENCE_SEND,
     BROKEN_FENCE_TIMERS,

@@ -23,6 +23,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker_topics.c \
 	tests/sim/checker_transactions.c tests/sim/transactions.h \
 	tests/sim/checker_unresponsive.c \
+	tests/sim/checker_work.c \
 	tests/sim/checker_outputs.c tests/sim/outputs.h \
 	tests/sim/client.c tests/sim/client.h \
 	tests/sim/client_admin.c \
@@ -103,6 +104,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \
 	-Wl,--wrap=memory_admit,--wrap=memory_available \
+	-Wl,--wrap=work_init,--wrap=work_start,--wrap=work_stop,--wrap=work_may_start,--wrap=work_may_continue \
 	-Wl,--wrap=archive_evict,--wrap=import_reserve_orders \
 	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=temporary_check,--wrap=settle_message,--wrap=publish_handle,--wrap=msg_history_set_text \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready

@@ -439,6 +439,16 @@ static const struct mutant mutants[] = {
     {.name = "unadmitted-catch-up",
      .what = "subscriptions read the archive although memory is exhausted",
      .broken = BROKEN_ADMIT_CATCH_UP},
+    /* The mutants of the work budget. */
+    {.name = "unbudgeted-timers",
+     .what = "all due timers fire in one iteration",
+     .broken = BROKEN_WORK_TIMERS},
+    {.name = "unbudgeted-requests",
+     .what = "all waiting requests are handled in one iteration",
+     .broken = BROKEN_WORK_REQUESTS},
+    {.name = "endless-turn",
+     .what = "a timer finishes its work regardless of the cost",
+     .broken = BROKEN_WORK_TURN},
     /* The mutants of transparent failover. */
     {.name = "no-logged-reply",
      .what = "replies are not logged",

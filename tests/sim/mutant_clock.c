@@ -48,8 +48,9 @@ __wrap_cluster_clock_lead(struct cluster_clock *t,
 uint64_t
 __wrap_clock_tick(struct clock *c, uint64_t now_ms, uint64_t time_ms)
 {
+    uint64_t before_ms = c->time_ms;
     uint64_t step_ms = __real_clock_tick(c, now_ms, time_ms);
     if (mutant_breaks(BROKEN_CLOCK_BACK) && c->is_slowed)
-        c->time_ms = c->before_ms - 1;
+        c->time_ms = before_ms - 1;
     return step_ms;
 }

@@ -54,5 +54,6 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_transaction.c \
 	tests/unit/broker/test_topics.c \
 	tests/unit/broker/test_validation.c \
+	tests/unit/broker/test_work.c \
 	tests/unit/broker/world.c tests/unit/broker/world.h
 tests_unit_test_broker_LDADD = $(BROKER_LIBS) $(UNIT_LIBS)

@@ -29,6 +29,7 @@ main(void)
     srunner_add_suite(runner, suite_queues());
     srunner_add_suite(runner, suite_admission());
     srunner_add_suite(runner, suite_memory());
+    srunner_add_suite(runner, suite_work());
     srunner_add_suite(runner, suite_storage_quota());
     srunner_add_suite(runner, suite_stats());
     srunner_add_suite(runner, suite_tasks());

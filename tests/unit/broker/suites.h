@@ -36,6 +36,7 @@ Suite *suite_metadata(void);
 Suite *suite_queues(void);
 Suite *suite_admission(void);
 Suite *suite_memory(void);
+Suite *suite_work(void);
 Suite *suite_storage_quota(void);
 Suite *suite_stats(void);
 Suite *suite_tasks(void);

@@ -316,7 +316,7 @@ END_TEST
 
 START_TEST(a_new_leader_ends_the_remaining_leases_of_a_revoked_key)
 {
-    enum { LEASES = 80 * API_ENTRIES };
+    enum { LEASES = 160 * API_ENTRIES };
     struct world w;
     fixture_begin(&w);
     ck_assert_int_eq(set_key(&w, "k", "s", "demo:consume"), ST_OK);

@@ -62,18 +62,20 @@ live(unsigned column)
 
 START_TEST(assignments_are_limited_per_tick)
 {
-    publish(20000, 0);
-    world_tick(&w, 1);
+    publish(20000, 1);
     for (uint64_t i = 0; i < 10; i++)
         subscribe(100 + i, 1024);
-    uint64_t in_flight = live(5);
-    ck_assert_uint_ge(in_flight, TICK_ASSIGNS_MAX);
-    ck_assert_uint_le(in_flight, TICK_ASSIGNS_MAX + 20);
-    ck_assert_uint_eq(broker_deadline(w.b), w.now_ms); /* More work is pending. */
-    ck_assert_ptr_null(world_check(&w));
-    world_tick(&w, 1);
-    ck_assert_uint_eq(live(5), in_flight + TICK_ASSIGNS_MAX);
-    world_tick(&w, 1);
+    world_tick(&w, 1000);
+    ck_assert_uint_le(live(5), 4096);
+    for (unsigned ticks = 0; live(5) < 10240 || live(7) > 0; ticks++) {
+        ck_assert_uint_le(broker_deadline(w.b),
+                          w.now_ms + 1); /* More work is pending. */
+        ck_assert_ptr_null(world_check(&w));
+        ck_assert_uint_lt(ticks, 8);
+        uint64_t before = live(5);
+        world_tick(&w, 1);
+        ck_assert_uint_le(live(5) - before, 4096);
+    }
     ck_assert_uint_eq(live(5), 10240);
     ck_assert_uint_gt(broker_deadline(w.b), w.now_ms);
     world_commit(&w);
@@ -88,7 +90,7 @@ START_TEST(simultaneous_delays_end_over_several_ticks)
     ck_assert_uint_eq(live(7), 10500);
     world_tick(&w, 5000);
     uint64_t delayed = live(7);
-    ck_assert_uint_ge(delayed, 10500 - TICK_DUE_MAX);
+    ck_assert_uint_ge(delayed, 10500 - WORK_TURN_STEPS / WORK_DECISION_STEPS);
     ck_assert_ptr_null(world_check(&w));
     for (int ticks = 0; live(7) > 500; ticks++) {
         ck_assert_int_lt(ticks, 5);
@@ -134,10 +136,10 @@ START_TEST(expired_sessions_end_over_several_ticks)
         broker_handle(w.b, &world_signal(RPC_CLOSED, 100 + i)->rpc);
     ck_assert_uint_eq(live(3), 10);
     world_tick(&w, 10000);
-    ck_assert_uint_eq(live(3), 6);
+    ck_assert_uint_eq(live(3), 8);
     ck_assert_ptr_null(world_check(&w));
-    world_tick(&w, 1);
-    world_tick(&w, 1);
+    for (int i = 0; i < 4; i++)
+        world_tick(&w, 1);
     ck_assert_uint_eq(live(3), 0);
     ck_assert_uint_eq(live(5), 0);
     world_commit(&w);

@@ -242,6 +242,7 @@ END_TEST
 
 START_TEST(a_long_search_of_a_browser_takes_several_iterations)
 {
+    w.b->work.limits[WORK_REQUESTS].turn_steps /= 16;
     publish_many(2000, 1);
     attach_browser("JMSPriority = 0");
     publish(1, (struct message_fields){.priority = MESSAGE_PRIORITIES});

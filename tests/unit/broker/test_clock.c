@@ -22,7 +22,6 @@ START_TEST(time_never_goes_back)
     start();
     clock_tick(&c, 1250, START_MS + 250);
     ck_assert_uint_eq(c.time_ms, START_MS + 250);
-    ck_assert_uint_eq(c.before_ms, START_MS);
     clock_tick(&c, 1100, START_MS + 100);
     ck_assert_uint_eq(c.time_ms, START_MS + 250);
 }

@@ -434,20 +434,22 @@ START_TEST(sessions_and_long_polls_are_served_round_robin)
 }
 END_TEST
 
+#define TURN_LEASES 1024 /* The leases that end in one turn of the work budget. */
+
 START_TEST(simultaneous_leases_expire_over_several_ticks)
 {
     const struct queue *q = world_queue(&w);
-    for (int i = 0; i < 3 * TICK_LEASES_MAX / API_ENTRIES; i++) {
+    for (int i = 0; i < 3 * TURN_LEASES / API_ENTRIES; i++) {
         struct api_request *api_request = demo_request(API_SEND, 1, API_ENTRIES);
         for (int j = 0; j < API_ENTRIES; j++)
             fill_send(&api_request->send[j], "x");
         rpc_free(&execute(&w, api_request)->rpc);
         rpc_free(&execute(&w, demo_request(API_RECEIVE, 2, API_ENTRIES))->rpc);
     }
-    ck_assert_uint_eq(q->counts.leased, 3 * TICK_LEASES_MAX);
+    ck_assert_uint_eq(q->counts.leased, 3 * TURN_LEASES);
     for (uint64_t left = 3; left > 0; left--) {
         world_tick(&w, left == 3 ? 30000 : 1);
-        ck_assert_uint_eq(q->counts.leased, (left - 1) * TICK_LEASES_MAX);
+        ck_assert_uint_eq(q->counts.leased, (left - 1) * TURN_LEASES);
     }
 }
 END_TEST
@@ -456,7 +458,7 @@ START_TEST(all_queues_share_the_lease_expiry_limit_of_a_tick)
 {
     create_queue(&w, "other");
     const struct queue *other = state_queue_by_name(w.state, slice_from_text("other"));
-    for (int i = 0; i < 2 * TICK_LEASES_MAX; i++) {
+    for (int i = 0; i < 2 * TURN_LEASES; i++) {
         struct slice name = slice_from_text(i % 2 == 0 ? "demo" : "other");
         struct api_request *send = api_request_new(API_SEND, 1, name, 1);
         fill_send(&send->send[0], "x");
@@ -465,10 +467,11 @@ START_TEST(all_queues_share_the_lease_expiry_limit_of_a_tick)
     }
     world_commit(&w);
     world_drain(&w);
+    w.b->work.limits[WORK_TIMERS].class_steps = WORK_TURN_STEPS;
     world_tick(&w, 30000);
     ck_assert_pstr_eq(world_check(&w), NULL);
     ck_assert_uint_eq(world_queue(&w)->counts.leased + other->counts.leased,
-                      TICK_LEASES_MAX);
+                      TURN_LEASES);
     world_tick(&w, 1);
     ck_assert_uint_eq(world_queue(&w)->counts.leased + other->counts.leased, 0);
 }

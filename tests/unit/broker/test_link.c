@@ -326,7 +326,7 @@ START_TEST(bulk_expiry_removes_all_expired_messages_except_dead_letters)
     drain_output();
     world_send(&w, settle_request('a', OUTCOME_REJECT, NULL));
     send_many(&w, 2 * LIMIT_BULK_MESSAGES);
-    for (int i = 0; i < 2 * TICK_EXPIRED_MAX; i++)
+    for (int i = 0; i < 4096; i++)
         publish("x", 100);
     for (int secs = 0; secs < 60; secs++)
         world_tick(&w, 1000);
@@ -404,7 +404,7 @@ END_TEST
 
 START_TEST(simultaneous_detaches_requeue_over_several_ticks)
 {
-    enum { LINKS = 3 * TICK_RELEASES_MAX / LIMIT_CAPACITY };
+    enum { LINKS = 12 };
     for (int i = 1; i < LINKS * LIMIT_CAPACITY; i++)
         publish("x", 0);
     publish("z", 0);
@@ -413,10 +413,18 @@ START_TEST(simultaneous_detaches_requeue_over_several_ticks)
         attach(FIRST + i, LIMIT_CAPACITY);
     }
     drain_output();
-    for (uint32_t i = 0; i < LINKS; i++)
-        detach(FIRST + i, LIMIT_CAPACITY - (i == LINKS - 1));
-    for (uint64_t ticks = 3; ticks-- > 0; world_tick(&w, 1))
-        ck_assert_uint_eq(world_queue(&w)->counts.in_flight, ticks * TICK_RELEASES_MAX);
+    /* The links of a lost node all end in one turn. */
+    for (uint32_t i = 0; i < LINKS; i++) {
+        struct signal *closed = world_signal(RPC_CLOSED, link_conn(FIRST + i));
+        closed->frames_sent = LIMIT_CAPACITY - (i == LINKS - 1);
+        broker_handle_in_turn(w.b, &closed->rpc);
+    }
+    for (uint64_t before = LINKS * LIMIT_CAPACITY; before > 0; world_tick(&w, 1)) {
+        uint64_t in_flight = world_queue(&w)->counts.in_flight;
+        ck_assert_uint_lt(in_flight, before);
+        ck_assert_uint_le(before - in_flight, 4096);
+        before = in_flight;
+    }
     attach(FIRST, 1);
     ck_assert_str_eq(drain_output(), "2:z1"); /* Message z was never sent. */
 }

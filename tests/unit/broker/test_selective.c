@@ -216,6 +216,8 @@ END_TEST
 
 START_TEST(a_long_search_pauses_and_does_not_delay_another_selector)
 {
+    w.b->work.limits[WORK_REQUESTS].turn_steps /= 16;
+    w.b->work.limits[WORK_SEARCHES].class_steps /= 8;
     publish("x", "", 5000);
     attach(2, PLAIN, "to = 'b'", 10);
     ck_assert_str_eq(output_after(50), "");
@@ -227,21 +229,21 @@ START_TEST(a_long_search_pauses_and_does_not_delay_another_selector)
 }
 END_TEST
 
-/* A second search through 5,000 messages would pause, and delay the deliveries. */
+/* A second search through 5,000 messages would take at least 40,000 steps. */
 START_TEST(returned_and_urgent_messages_are_found_without_a_new_search)
 {
     publish("a", "", 1);
     publish("x", "", 5000);
     attach(2, PLAIN, "to = 'a'", 100);
     ck_assert_str_eq(output_after(50), "2:0");
-    demo()->searches->steps = 0;
+    work_begin_iteration(w.b);
     settle(0, OUTCOME_UNSEEN, false);
     struct request *urgent = publish_request("a", "");
     urgent->publish.fields.priority = 1;
     world_send(&w, urgent);
     publish("a", "", 1);
     ck_assert_str_eq(output_after(0), "2:0 2:5001 2:5002");
-    ck_assert_uint_lt(demo()->searches->steps, 2000);
+    ck_assert_uint_lt(work_report(w.b).steps, 10000);
 }
 END_TEST
 
@@ -264,6 +266,7 @@ END_TEST
 
 START_TEST(a_drain_ends_when_the_search_has_ended)
 {
+    w.b->work.limits[WORK_REQUESTS].turn_steps /= 16;
     publish("x", "", 5000);
     publish("a", "", 1);
     attach(2, PLAIN, "to = 'a'", 0);

@@ -85,26 +85,28 @@ END_TEST
 
 START_TEST(rows_of_many_queues_are_written_over_several_ticks)
 {
+    enum { TICK_ROWS = 256 };
     char name[] = "q000";
-    for (int i = 0; i < 2 * TICK_ROWS_MAX; i++) {
+    for (int i = 0; i < 2 * TICK_ROWS; i++) {
         name[1] = (char)('0' + i / 100);
         name[2] = (char)('0' + i / 10 % 10);
         name[3] = (char)('0' + i % 10);
         create_queue(&w, name);
     }
+    w.b->work.limits[WORK_TIMERS].class_steps = TICK_ROWS * WORK_DECISION_STEPS;
     world_tick(&w, PERIOD_MS);
     uint64_t rows = 0;
-    for (int tick = 0; tick < 4; tick++) {
+    for (int tick = 0; tick < 20; tick++) {
         uint64_t before = rows;
         rows = 0;
         LIST_FOREACH (node, &w.state->queues)
             rows += stats_history_row_count(
                 CONTAINER_OF(node, struct queue, in_state)->stats);
-        ck_assert_uint_le(rows - before, TICK_ROWS_MAX);
+        ck_assert_uint_le(rows - before, TICK_ROWS);
         world_tick(&w, 1);
         world_commit(&w);
     }
-    ck_assert_uint_eq(rows, 2 * TICK_ROWS_MAX + 1);
+    ck_assert_uint_eq(rows, 2 * TICK_ROWS + 1);
 }
 END_TEST
 

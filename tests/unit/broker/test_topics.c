@@ -256,7 +256,7 @@ START_TEST(a_topic_deduplicates_at_every_durability)
 }
 END_TEST
 
-START_TEST(subscriptions_are_limited_and_fan_out_counts_as_open_bytes)
+START_TEST(subscriptions_are_limited_and_fan_out_counts_as_work)
 {
     char name[16];
     for (int i = 1; i <= LIMIT_SUBSCRIPTIONS; i++) {
@@ -268,9 +268,9 @@ START_TEST(subscriptions_are_limited_and_fan_out_counts_as_open_bytes)
     world_commit(&n.w);
     for (int i = 0; i < 10; i++)
         ck_assert_uint_eq(news_publish(&n, "", "", 1), 0);
-    ck_assert_uint_ge(broker_open_bytes(n.w.b), LIMIT_ENTRY_BYTES);
-    world_commit(&n.w);
-    ck_assert_uint_lt(broker_open_bytes(n.w.b), LIMIT_ENTRY_BYTES);
+    ck_assert(!work_may_start(n.w.b, WORK_REQUESTS));
+    world_tick(&n.w, 1);
+    ck_assert(work_may_start(n.w.b, WORK_REQUESTS));
 }
 END_TEST
 
@@ -469,7 +469,7 @@ suite_topics(void)
         tc, without_an_archive_a_full_subscription_refuses_and_a_paused_one_misses);
     tcase_add_test(tc, neither_a_topic_nor_a_subscription_is_deleted_as_unused);
     tcase_add_test(tc, a_topic_deduplicates_at_every_durability);
-    tcase_add_test(tc, subscriptions_are_limited_and_fan_out_counts_as_open_bytes);
+    tcase_add_test(tc, subscriptions_are_limited_and_fan_out_counts_as_work);
     tcase_add_test(tc, a_subscription_stays_within_the_budget_and_catches_up);
     tcase_add_test(tc, the_budget_counts_a_shared_body_once_and_no_dead_letters);
     tcase_add_test(tc, a_subscription_with_a_consumer_stays_live_beside_stalled_ones);

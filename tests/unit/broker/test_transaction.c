@@ -204,6 +204,8 @@ START_TEST(all_parts_are_in_one_entry_and_no_output_precedes_its_commit)
     read_output();
     ck_assert_uint_eq(last_reply.code, 0);
     ck_assert_ptr_nonnull(queue_message(news_queue(&n, "out"), &sent_ids[3]));
+    world_tick(w, 0); /* The transaction has used up its turn, so a timer redelivers. */
+    read_output();
     ck_assert_uint_eq(delivery_count, 4);
 }
 END_TEST

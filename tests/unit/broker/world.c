@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "broker/segments.h"
+#include "broker/work.h"
 #include "queue/backlog.h"
 #include "queue/tenant.h"
 
@@ -172,6 +173,7 @@ world_tick(struct world *w, uint64_t ms)
         broker_segment_was_read(w->b, read.id, read_file(w, &read));
     w->now_ms += ms;
     w->wall_ms += ms;
+    work_begin_iteration(w->b);
     broker_tick(w->b, w->now_ms, broker_cluster_time_ms(w->b) + ms);
 }
 

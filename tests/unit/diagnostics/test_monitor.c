@@ -27,7 +27,7 @@ pass(uint64_t ms)
     world_commit(&w);
     world_drain(&w);
     monitor_queues(&monitor, w.state, w.b, broker_cluster_time_ms(w.b));
-    depths_sample(&depths, w.state, broker_cluster_time_ms(w.b));
+    depths_sample(&depths, w.state, w.b, broker_cluster_time_ms(w.b));
 }
 
 static void
@@ -403,6 +403,31 @@ START_TEST(the_third_lost_consumer_is_an_outage)
 }
 END_TEST
 
+START_TEST(a_scan_of_many_queues_resumes_after_its_next_queue_is_deleted)
+{
+    enum { QUEUES = 3000 };
+    uint64_t batch;
+    uint64_t last_ms = monitor.at_ms;
+    unsigned turns = 1;
+    for (int i = 1; i < QUEUES; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "q%d", i);
+        create_queue(&w, name);
+    }
+    pass(1000);
+    ck_assert_uint_lt(monitor.queues.count, QUEUES / 2);
+    for (; monitor.next_queue != 0; turns++) {
+        ck_assert_uint_eq(monitor.at_ms, last_ms);
+        const struct queue *next = state_queue(w.state, monitor.next_queue);
+        ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text(next->name), &batch),
+                         ST_OK);
+        pass(1);
+    }
+    ck_assert_uint_eq(monitor.queues.count, QUEUES - (turns - 1));
+    ck_assert_uint_gt(monitor.at_ms, last_ms);
+}
+END_TEST
+
 START_TEST(the_worst_queues_are_listed_and_the_rest_is_summed)
 {
     uint64_t batch;
@@ -500,6 +525,7 @@ suite_monitor(void)
         tc, an_import_with_all_its_messages_is_not_stalled_while_another_one_advances);
     tcase_add_test(tc, a_shutdown_is_not_a_failure);
     tcase_add_test(tc, the_third_lost_consumer_is_an_outage);
+    tcase_add_test(tc, a_scan_of_many_queues_resumes_after_its_next_queue_is_deleted);
     tcase_add_test(tc, the_worst_queues_are_listed_and_the_rest_is_summed);
     tcase_add_test(tc, a_long_queue_is_sampled_and_searched_in_steps);
     tcase_add_test(tc, certificate_expiry_ignores_the_skew_of_cluster_time);
