@@ -211,12 +211,14 @@ expire_and_dispatch(struct broker *b, struct leader_queue *lq, enum timer_kind k
     dispatch(b, lq);
 }
 
-/* Handles a queue's TIMER_FENCE, TIMER_LIFETIME or TIMER_EXPIRY. The last two can
+/* Handles a queue's TIMER_PURGE, TIMER_FENCE, TIMER_LIFETIME or TIMER_EXPIRY. The last two can
  * delete the queue, which frees lq. */
 static void
 maintain(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
 {
-    if (kind == TIMER_FENCE)
+    if (kind == TIMER_PURGE)
+        purge_step(b, lq);
+    else if (kind == TIMER_FENCE)
         fence_step(b, lq);
     else if (kind == TIMER_LIFETIME)
         temporary_check(b, lq);
@@ -239,8 +241,6 @@ report(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
 static void
 fire(struct broker *b, struct timer *timer)
 {
-    if (fence_postpones(b, timer))
-        return;
     switch (timer->kind) {
     case TIMER_DISPATCH:
     case TIMER_DELAY:
@@ -260,8 +260,6 @@ fire(struct broker *b, struct timer *timer)
         consumer_restriction_expired(b, timer->owner);
         break;
     case TIMER_PURGE:
-        purge_step(b, timer->owner);
-        break;
     case TIMER_EXPIRY:
     case TIMER_LIFETIME:
     case TIMER_FENCE:
@@ -312,6 +310,13 @@ fire(struct broker *b, struct timer *timer)
     }
 }
 
+static void
+fire_cb(struct broker *b, struct timer *timer)
+{
+    if (!fence_postpones(b, timer))
+        fire(b, timer);
+}
+
 /* When cluster time jumps forward by step_ms, clients had no chance to use a queue in
  * the skipped time. That time therefore does not count towards delete-unused-secs. */
 static void
@@ -338,7 +343,7 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     broker_set_actor(b, NULL);
     publish_rate_tick(b);
     dispatch_schedule_dirty(b);
-    scheduler_run(b, fire);
+    scheduler_run(b, fire_cb);
     work_start(b, WORK_STORAGE, "page-out");
     page_out_tick(b);
     if (b->disk.is_trim_due) {
