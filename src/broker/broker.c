@@ -248,7 +248,6 @@ fire(struct broker *b, struct timer *timer)
     case TIMER_LEASES:
     case TIMER_ACKS:
     case TIMER_REVOKE:
-    case TIMER_SEARCH:
         expire_and_dispatch(b, timer->owner, timer->kind);
         break;
     case TIMER_STATS:
@@ -300,6 +299,9 @@ fire(struct broker *b, struct timer *timer)
         break;
     case TIMER_SECRET:
         authz_keys_changed(b);
+        break;
+    case TIMER_SEARCH:
+        selective_resume(b, timer->owner);
         break;
     case TIMER_BROWSER:
         browser_step(b, timer->owner);

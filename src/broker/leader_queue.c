@@ -135,7 +135,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
         mem_free(x->leader);
         x->leader = NULL;
     }
-    selective_queue_fini(lq);
+    selective_queue_fini(b, lq);
     for (unsigned kind = 0; kind < LEADER_QUEUE_TIMERS; kind++)
         timer_cancel(b, &lq->timers[kind]);
     if (list_is_linked(&lq->in_dirty))

@@ -3,10 +3,14 @@
  *
  * A consumer that can accept a message is either active or idle. An active consumer takes turns. A
  * turn ends when the consumer finds a message, has done TURN_STEPS of work, or has examined every
- * deliverable message. In the last case the consumer becomes idle, until the queue changes. */
+ * deliverable message. In the last case the consumer becomes idle, until the queue changes.
+ *
+ * An active consumer is paused while its tenant waits for the work budget. The consumers of other
+ * tenants continue. */
 #include "broker/selective.h"
 
 #include "base/mem.h"
+#include "broker/dispatch.h"
 #include "broker/expiry.h"
 #include "broker/selective_internal.h"
 
@@ -16,12 +20,89 @@
 #define TURN_STEPS     2048
 #define LOOKUP_STEPS   16 /* The cost of finding a position among the waiting messages. */
 #define MESSAGE_STEPS  8 /* The cost of visiting a message. */
+#define PAUSE_STEPS    8 /* The cost of pausing and resuming a consumer. */
 #define CONSUMER_STEPS 2 /* The cost of visiting a consumer. */
+
+/* The consumers of one queue and tenant that wait for the tenant's turn. The timer is always in its
+ * run queue, which keeps the tenant alive. */
+struct search_pause {
+    struct tree_node in_pauses;
+    struct leader_queue *lq;
+    struct timer timer;
+    struct list consumers;
+};
 
 static struct selective *
 ready_of(const struct list_node *node)
 {
     return CONTAINER_OF(node, struct selective, in_ready);
+}
+
+/* --- Pauses --- */
+
+static struct search_pause *
+pause_of(const struct tree_node *node)
+{
+    return CONTAINER_OF(node, struct search_pause, in_pauses);
+}
+
+static int
+compare_tenant_cb(const void *key, const struct tree_node *node)
+{
+    uint64_t a = ((const struct tenant *)key)->account;
+    uint64_t b = pause_of(node)->timer.tenant->account;
+    return (a > b) - (a < b);
+}
+
+static int
+compare_pauses(const struct tree_node *a, const struct tree_node *b)
+{
+    return compare_tenant_cb(pause_of(a)->timer.tenant, b);
+}
+
+static struct search_pause *
+pause_new(struct broker *b, struct leader_queue *lq, struct tenant *t)
+{
+    struct search_pause *pause = mem_calloc(1, sizeof *pause);
+    pause->lq = lq;
+    pause->timer = (struct timer){.kind = TIMER_SEARCH, .owner = pause, .tenant = t};
+    list_init(&pause->consumers);
+    tree_insert(&lq->searches->pauses, &pause->in_pauses);
+    timer_set_due(b, &pause->timer);
+    return pause;
+}
+
+static void
+pause_free(struct broker *b, struct search_pause *pause)
+{
+    tree_remove(&pause->lq->searches->pauses, &pause->in_pauses);
+    timer_cancel(b, &pause->timer);
+    mem_free(pause);
+}
+
+static void
+pause_consumer(struct broker *b, struct consumer *consumer)
+{
+    struct tenant *t = consumer->client->tenant;
+    struct tree_node *node =
+        tree_find(&consumer->lq->searches->pauses, t, compare_tenant_cb);
+    struct search_pause *pause =
+        node != NULL ? pause_of(node) : pause_new(b, consumer->lq, t);
+    list_remove(&consumer->selective->in_ready);
+    list_push_back(&pause->consumers, &consumer->selective->in_ready);
+}
+
+/* The consumers go first, because the turn belongs to their tenant. */
+void
+selective_resume(struct broker *b, struct search_pause *pause)
+{
+    struct leader_queue *lq = pause->lq;
+    struct list_node *first = lq->searches->active.head.next;
+    struct list_node *node;
+    while ((node = list_pop_front(&pause->consumers)) != NULL)
+        list_insert_before(first, node);
+    pause_free(b, pause);
+    dispatch(b, lq);
 }
 
 /* --- Membership --- */
@@ -35,6 +116,7 @@ searches_of(struct leader_queue *lq)
     list_init(&all->members);
     list_init(&all->active);
     list_init(&all->idle);
+    tree_init(&all->pauses, compare_pauses);
     map_init(&all->groups);
     map_init(&all->exclusions);
     lq->queue->waiting_changes = &all->changes;
@@ -72,11 +154,13 @@ selective_end(struct broker *b, struct consumer *consumer)
 }
 
 void
-selective_queue_fini(struct leader_queue *lq)
+selective_queue_fini(struct broker *b, struct leader_queue *lq)
 {
     if (lq->searches == NULL)
         return;
     assert(list_is_empty(&lq->searches->members));
+    while (lq->searches->pauses.count > 0)
+        pause_free(b, pause_of(tree_first(&lq->searches->pauses)));
     map_fini(&lq->searches->groups);
     map_fini(&lq->searches->exclusions);
     lq->queue->waiting_changes = NULL;
@@ -170,15 +254,18 @@ struct consumer *
 selective_next(struct broker *b, struct leader_queue *lq)
 {
     struct searches *all = lq->searches;
-    if (!has_work(all) || timer_is_set(&lq->timers[TIMER_SEARCH]))
+    if (!has_work(all))
         return NULL;
     if (all->changes.has_any)
         apply_changes(all);
-    struct consumer *consumer = ready_of(list_first(&all->active))->consumer;
-    if (scheduler_may_search(b, consumer->client->tenant))
-        return consumer;
-    lq->timers[TIMER_SEARCH].tenant = consumer->client->tenant;
-    timer_set_due(b, &lq->timers[TIMER_SEARCH]);
+    LIST_FOREACH_SAFE (node, &all->active) {
+        struct consumer *consumer = ready_of(node)->consumer;
+        if (scheduler_may_search(b, consumer->client->tenant))
+            return consumer;
+        pause_consumer(b, consumer);
+        work_charge(b, all->steps + PAUSE_STEPS);
+        all->steps = 0;
+    }
     return NULL;
 }
 
@@ -373,8 +460,7 @@ selective_check(const struct broker *b, const struct leader_queue *lq)
     }
     if (ready != lq->ready_selective)
         return "the count of ready selective consumers is wrong";
-    if (has_work(all) && queue_delivers(lq->queue) && !dispatch_is_scheduled(b, lq) &&
-        !timer_is_set(&lq->timers[TIMER_SEARCH]))
+    if (has_work(all) && queue_delivers(lq->queue) && !dispatch_is_scheduled(b, lq))
         return "a selective consumer must search, but no dispatch is scheduled";
     return NULL;
 }

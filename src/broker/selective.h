@@ -30,6 +30,7 @@ struct broker;
 struct consumer;
 struct leader_queue;
 struct predicate;
+struct search_pause;
 
 /* The state of the selective consumers of all queues. A zeroed struct is empty. */
 struct selective_totals {
@@ -98,7 +99,7 @@ void selective_begin(struct consumer *consumer);
 void selective_end(struct broker *b, struct consumer *consumer);
 
 /* Frees the queue's search state. The queue must have no selective consumers. */
-void selective_queue_fini(struct leader_queue *lq);
+void selective_queue_fini(struct broker *b, struct leader_queue *lq);
 
 /* Records whether a selective consumer can accept a message. consumer_update() calls this. */
 void selective_update(struct broker *b, struct consumer *consumer, bool is_ready);
@@ -107,10 +108,13 @@ void selective_update(struct broker *b, struct consumer *consumer, bool is_ready
  * when a delay ends, or when paged-out messages no longer hold back resident ones. */
 void selective_wake(struct leader_queue *lq);
 
-/* Returns the consumer whose turn it is to search. Returns NULL if no consumer has anything to
- * examine, or if the searches must pause. TIMER_SEARCH ends such a pause. lq->searches must not be
+/* Returns the consumer whose turn it is to search. Pauses the consumers whose tenant may not search
+ * now, and returns NULL if no other consumer has anything to examine. lq->searches must not be
  * NULL. */
 struct consumer *selective_next(struct broker *b, struct leader_queue *lq);
+
+/* Handles TIMER_SEARCH. Ends and frees the pause, and dispatches its queue. */
+void selective_resume(struct broker *b, struct search_pause *pause);
 
 /* Runs one turn of the consumer that selective_next() has returned. Returns NULL if the turn found
  * nothing. Otherwise returns a waiting message. The caller must remove that message if it is

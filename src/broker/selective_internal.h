@@ -19,8 +19,8 @@ struct selective {
     uint64_t account;
     uint64_t selector_account;
     struct list_node in_members;
-    /* The node in searches.active or searches.idle. It is linked while the consumer can accept a
-     * message. */
+    /* The node in searches.active, searches.idle or search_pause.consumers. It is linked while the
+     * consumer can accept a message. */
     struct list_node in_ready;
     bool is_idle; /* True if in_ready is in searches.idle. */
     bool has_selector;
@@ -45,7 +45,9 @@ struct searches {
     struct list members; /* All selective consumers. */
     /* The ready consumers that may have messages to examine, in the order of their turns. */
     struct list active;
-    struct list idle; /* The other ready consumers. */
+    struct list idle; /* The ready consumers that have examined all messages. */
+    struct tree
+        pauses; /* The search_pause objects, ordered by the account of their tenant. */
     struct map groups;
     struct map exclusions;
     struct waiting_changes changes; /* queue.waiting_changes points to this member. */

@@ -32,10 +32,10 @@ enum timer_kind {
     TIMER_COMPACT,        /* Queue: the next compaction step is due. */
     TIMER_REVOKE,         /* Queue: the search for revoked leases goes on. */
     TIMER_LIFETIME,       /* Queue with a reserved name: its lifetime is checked. */
-    TIMER_SEARCH,         /* Queue: the searches of selective consumers go on. */
     TIMER_FENCE,          /* Fenced queue: fence_step() is due. */
     TIMER_PUSH,           /* Client: live statistics are due. */
     TIMER_BROWSER,        /* Client: the next step of its browser is due. */
+    TIMER_SEARCH,         /* Search pause: its selective consumers go on. */
     TIMER_SECRET,         /* Broker: the previous secret of an access key expires. */
     TIMER_RESTRICTION,    /* Consumer: its restriction ends. */
     TIMER_CLIENT_ID,      /* Connection: it tries again to get its client id. */

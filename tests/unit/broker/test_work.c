@@ -44,7 +44,8 @@ attach(const struct queue *q,
        enum login_role role,
        const char *selector)
 {
-    uint64_t conn = rpc_client_id(9, 2 * q->number + (role == ROLE_PUBLISHER));
+    static uint32_t links;
+    uint64_t conn = rpc_client_id(9, ++links);
     struct request *r = world_request(RPC_LOGIN, conn);
     struct link_fields *link = &r->login->link;
     r->login->role = role;
@@ -139,6 +140,25 @@ START_TEST(slow_selectors_of_many_queues_delay_only_their_own_key)
 }
 END_TEST
 
+START_TEST(a_waiting_search_does_not_delay_another_key_in_the_same_queue)
+{
+    add_slow_selectors("busy");
+    const struct queue *shared = new_queue("quiet", QUEUES);
+    iterate(1);
+    publish(shared, "quiet", 2, 0);
+    for (unsigned i = 0; i < 10; i++)
+        iterate(i == 0 ? 1000 : 0);
+    attach(shared, "busy", ROLE_SUBSCRIBER, "p = '1'");
+    attach(shared, "quiet", ROLE_SUBSCRIBER, "p = '1'");
+    ck_assert_uint_eq(shared->counts.in_flight, 1);
+    for (unsigned i = 0; shared->counts.in_flight < 2; i++) {
+        ck_assert_pstr_eq(broker_check(w.b), NULL);
+        ck_assert_uint_lt(i, 1000);
+        iterate(100);
+    }
+}
+END_TEST
+
 START_TEST(waiting_searches_neither_spin_nor_outlive_their_queue)
 {
     uint64_t batch;
@@ -191,6 +211,7 @@ suite_work(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_loop_test(tc, slow_selectors_of_many_queues_delay_only_their_own_key, 0,
                         2);
+    tcase_add_test(tc, a_waiting_search_does_not_delay_another_key_in_the_same_queue);
     tcase_add_test(tc, waiting_searches_neither_spin_nor_outlive_their_queue);
     tcase_add_loop_test(tc, a_quiet_tenant_does_not_wait_for_the_timers_of_a_busy_one,
                         0, 2);
