@@ -489,14 +489,16 @@ tick_forwarded(struct dispatcher *e, uint64_t now_ms)
     }
 }
 
-void
+bool
 dispatcher_tick(struct dispatcher *e, uint64_t now_ms)
 {
     tick_deferred(e, now_ms);
     tick_scanning(e, now_ms);
     tick_waiting(e, now_ms);
+    bool has_waited = !list_is_empty(&e->over_budget);
     tick_over_budget(e, now_ms);
     tick_forwarded(e, now_ms);
+    return has_waited || !has_budget(e);
 }
 
 static void

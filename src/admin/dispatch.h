@@ -38,8 +38,9 @@ enum status dispatcher_frame(struct dispatcher *e,
 void dispatcher_handle_reply(struct dispatcher *e, const struct request *r);
 
 /* Advances pending commands and fails those that are past their deadline. Call it once
- * per event loop iteration. */
-void dispatcher_tick(struct dispatcher *e, uint64_t now_ms);
+ * per event loop iteration. Returns true if the next iteration must not block, because commands are
+ * waiting for the work budget, or have waited and now have records or replies to send. */
+bool dispatcher_tick(struct dispatcher *e, uint64_t now_ms);
 /* Fails all pending commands because the node is stopping. */
 void dispatcher_end(struct dispatcher *e);
 

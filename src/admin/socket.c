@@ -377,7 +377,7 @@ is_stuck(struct control_connection *client, uint64_t now_ms)
     return true;
 }
 
-void
+bool
 control_tick(struct control *c, uint64_t now_ms)
 {
     LIST_FOREACH_SAFE (node, &c->clients) {
@@ -387,5 +387,5 @@ control_tick(struct control *c, uint64_t now_ms)
             client_close(client);
     }
     c->node->command_handlers->tick_cb(c->node, now_ms);
-    dispatcher_tick(&c->dispatcher, now_ms);
+    return dispatcher_tick(&c->dispatcher, now_ms);
 }

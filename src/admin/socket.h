@@ -113,8 +113,8 @@ enum status control_open(struct node *n, struct control **ret_control) MUST_USE;
  * loop must run once more to free c. */
 void control_close(struct control *c);
 /* Advances pending commands and closes stalled streams. Call it once per event loop
- * iteration. */
-void control_tick(struct control *c, uint64_t now_ms);
+ * iteration. Returns true if the next iteration must not block. */
+bool control_tick(struct control *c, uint64_t now_ms);
 /* Handles a CONTROL_REQUEST or CONTROL_REPLY frame from a peer. Ignores it if c is
  * NULL. Returns ST_INVALID if the frame is malformed. */
 enum status control_frame(struct control *c,

@@ -16,7 +16,6 @@
 #include "admin/json_request.h"
 #include "admin/socket.h"
 #include "base/version.h"
-#include "broker/work.h"
 #include "net/auth_log.h"
 #include "node/bootstrap.h"
 #include "node/certificates.h"
@@ -192,14 +191,13 @@ tick_cb(uv_prepare_t *prepare)
     node_log_rejections(n, now);
     bool has_work = send_rpcs(n);
     iteration_watch_end_phase(&n->iteration_watch, "output");
-    control_tick(n->control, now);
+    has_work = control_tick(n->control, now) || has_work;
     has_work = http_dispatcher_tick(n->http_dispatcher) || has_work;
     certificates_tick(n, now);
     endpoints_tick(n->endpoints, now);
     node_watch_start(n, now);
     node_shutdown_step(n, now);
-    has_work = has_work || diagnostics_is_scanning(&n->diagnostics) ||
-               !work_may_start(replica_broker(n->replica), WORK_COMMANDS);
+    has_work = has_work || diagnostics_is_scanning(&n->diagnostics);
     arm_timer(n, wall_ms, has_work);
     iteration_watch_end_phase(&n->iteration_watch, "commands-and-metrics");
 }
