@@ -301,9 +301,7 @@ expiry_step(struct broker *b, struct leader_queue *lq)
 {
     if (lq->queue->topic != NULL)
         fanout_trim(b, lq);
-    backlog_expiry_begin(b, lq);
     bool is_done = expire_dedups(b, lq);
-    is_done = attempts_prune(b, lq, LIMIT_BULK_MESSAGES) && is_done;
     is_done = expire_alive(b, lq) && is_done;
     /* The scan for expired dead letters and the scan for expired TTLs can each take
      * several steps. Run one only while the other is not in progress. Otherwise they
@@ -313,6 +311,9 @@ expiry_step(struct broker *b, struct leader_queue *lq)
         is_done = expire_dead(b, lq) && is_done;
     if (uuid_is_zero(&lq->dead_seen))
         is_done = expire_one_by_one(b, lq) && is_done;
+    /* These two can use up the turn in every step, so they must follow the scans. */
+    backlog_expiry_begin(b, lq);
+    is_done = attempts_prune(b, lq, LIMIT_BULK_MESSAGES) && is_done;
     timer_set(b, &lq->timers[TIMER_EXPIRY],
               b->clock.time_ms + (is_done ? EXPIRY_EVERY_MS : 1));
 }
