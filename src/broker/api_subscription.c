@@ -239,6 +239,7 @@ list_topic(const struct broker *b,
     for (uint32_t i = topic_subscription_from(t, after, true);
          i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
+        work_charge(b, WORK_VISIT_STEPS);
         if (!sees_all && !allows(b, request, sub->fields.queue, ACCESS_ANY))
             continue;
         request->has_more = *left == 0;
@@ -272,6 +273,7 @@ list(const struct broker *b,
     }
     for (const struct queue *q = api_topic_from(b, after->topic, false);
          q != NULL && q->topic != NULL && !request->has_more; q = state_queue_next(q)) {
+        work_charge(b, WORK_VISIT_STEPS);
         bool is_begun = slice_equal(name_plain(slice_from_text(q->name)), after->topic);
         list_topic(b, q, is_begun ? after->queue : slice_of(NULL, 0), &left, request);
     }

@@ -75,6 +75,7 @@ list(const struct broker *b, struct api_request *request)
     const struct queue *q =
         api_topic_from(b, slice_of(request->after, request->after_size), true);
     for (; q != NULL && q->topic != NULL; q = state_queue_next(q)) {
+        work_charge(b, WORK_VISIT_STEPS);
         if (name_is_reserved(slice_from_text(q->name)) ||
             (request->viewer != NULL &&
              !access_allows(b->state, request->viewer, q->name, ACCESS_ANY)))

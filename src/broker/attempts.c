@@ -190,6 +190,7 @@ attempts_prune(const struct broker *b, struct leader_queue *lq, unsigned max)
          left > 0; left--) {
         struct attempt *attempt =
             CONTAINER_OF(list_first(&attempts->all), struct attempt, in_all);
+        work_charge(b, WORK_VISIT_STEPS * attempt->count);
         if (get_messages(b, lq->queue, attempt, messages)) {
             list_remove(&attempt->in_all);
             list_push_back(&attempts->all, &attempt->in_all);

@@ -154,6 +154,7 @@ drop_segments(struct broker *b,
             CONTAINER_OF(n, struct backlog_segment, in_segments);
         unsigned state =
             g->stream.kind == BACKLOG_DEAD ? BULK_STATE_DEAD : BULK_STATE_WAITING;
+        work_charge(b, WORK_VISIT_STEPS);
         if ((bulk->states & state) == 0 || uuid_compare(&g->max_id, last) > 0 ||
             (bulk->has_after && uuid_compare(&g->min_id, &bulk->after) <= 0))
             continue;
@@ -188,6 +189,7 @@ static void
 update_consumers(struct broker *b, struct leader_queue *lq)
 {
     struct tree_node *next = tree_first(&lq->queue->session_order);
+    work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
     while (next != NULL) { /* bound: the queue's sessions */
         struct session *x = CONTAINER_OF(next, struct session, in_session_order);
         next = tree_next(next);

@@ -267,6 +267,7 @@ consumer_move_back(struct consumer *consumer)
 void
 dispatch_pause(struct broker *b, struct leader_queue *lq)
 {
+    work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
     for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
          n = tree_next(n)) {
         struct consumer *consumer =
@@ -281,6 +282,7 @@ dispatch_settings_changed(struct broker *b, struct leader_queue *lq)
 {
     if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN)
         return;
+    work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
     for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
          n = tree_next(n)) {
         struct consumer *consumer =

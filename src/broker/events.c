@@ -109,6 +109,7 @@ broker_read_events(const struct broker *b,
     uint32_t count = 0;
     json_array_begin(w, "events");
     for (int scanned = 0; e != NULL && scanned < PAGE_SCANNED; scanned++) {
+        work_charge(b, WORK_VISIT_STEPS);
         enum sight sight = fits(query, &e->fields, b->clock.time_ms)
                                ? sight_of(viewer, &e->fields)
                                : SEES_NOTHING;
@@ -135,6 +136,7 @@ broker_read_latest_audit(const struct broker *b,
     const struct event_query query = {.list = EVENTS_AUDIT};
     const struct stored_event *e = events_newest(b->state);
     for (int scanned = 0; e != NULL && count > 0 && scanned < PAGE_SCANNED; scanned++) {
+        work_charge(b, WORK_VISIT_STEPS);
         enum sight sight = sight_of(viewer, &e->fields);
         if (sight != SEES_NOTHING && fits(&query, &e->fields, b->clock.time_ms)) {
             put_event(w, e, sight);
@@ -199,6 +201,7 @@ events_reply(struct broker *b, struct client *c, struct request *r)
     r->reply.shape = REPLY_MEMBERS;
     json_write_begin(&w, &r->admin->members);
     bool has_more = broker_read_events(b, &fields->events, &viewer, &w);
+    work_charge(b, r->admin->members.size);
     if (wants_pushes && !has_more) {
         const struct stored_event *last = events_newest(b->state);
         r->reply.number = 1 + (last == NULL ? 0 : last->number);
@@ -214,6 +217,7 @@ push_to(struct broker *b, struct client *c, const struct stored_event *e)
     struct viewer viewer = viewer_of(b, c, &key);
     enum sight sight = sight_of(&viewer, &e->fields);
     struct json_writer w;
+    work_charge(b, WORK_DECISION_STEPS);
     if (sight == SEES_NOTHING || c->phase != CLIENT_OPEN)
         return;
     struct push *push = mem_calloc(1, sizeof *push);

@@ -89,6 +89,9 @@ struct step {
     struct window window;
     bool is_starved;
     bool has_progress;
+    /* The messages that planning has visited. They are charged last, because planning must not use
+     * up the turn of the fetches. */
+    uint64_t visits;
 };
 
 /* --- Planning --- */
@@ -190,7 +193,8 @@ merge_share_bytes(const struct step *s, const struct backlog_segment *g)
 /* Advances the walk past the waiting messages that sort before g, and returns their size.
  * Stops at max_bytes. */
 static uint64_t
-measure_before(struct resident_walk *walk,
+measure_before(struct step *s,
+               struct resident_walk *walk,
                const struct backlog_segment *g,
                uint64_t max_bytes)
 {
@@ -201,6 +205,7 @@ measure_before(struct resident_walk *walk,
             return max_bytes;
         if (m == NULL)
             break;
+        s->visits++;
         bool is_behind = backlog_precedes(g, m);
         /* A walk in id order must not stop at a redriven message, which can have a low
          * id although it is delivered after the segment's first message. */
@@ -234,7 +239,7 @@ plan_stream(struct step *s,
         if (g == NULL || !backlog_is_same_stream(&g->stream, stream) ||
             !is_due(g, s->now_ms + LEAD_MS))
             break;
-        bytes += measure_before(&walk, g, excess_u64(mark, bytes));
+        bytes += measure_before(s, &walk, g, excess_u64(mark, bytes));
         if (bytes >= mark)
             break;
         uint64_t share_bytes = merge_share_bytes(s, g);
@@ -333,7 +338,7 @@ plan_shared(struct step *s)
          g = backlog_from_stream(s->q, &g->stream, true)) {
         for (; m != NULL && m->fields.priority < g->stream.priority &&
                bytes < s->window.low_bytes;
-             m = waiting_due(s->q, m, s->now_ms))
+             m = waiting_due(s->q, m, s->now_ms), s->visits++)
             bytes += message_cost_bytes(m);
         struct resident_walk walk =
             g->stream.kind == BACKLOG_ORDERED
@@ -366,7 +371,7 @@ plan_key(struct step *s, struct backlog_segment *g)
     struct window window = pager_window_of(s->b, s->q, g->leader.window_bytes);
     uint64_t min_bytes = is_next_key(s, key) ? reply_bytes(s) : 0;
     uint64_t low_bytes = max_u64(window.low_bytes, min_bytes);
-    uint64_t bytes = measure_before(&walk, g, low_bytes);
+    uint64_t bytes = measure_before(s, &walk, g, low_bytes);
     if (bytes >= low_bytes)
         return;
     bool is_needed_now = s->is_starved && bytes == 0;
@@ -679,6 +684,7 @@ page_in_step(struct broker *b, struct leader_queue *lq)
     uint64_t delivered = s.q->totals.delivered;
     deliver(&s, is_reading || continues);
     s.in->is_stepping = false;
+    work_charge(b, WORK_VISIT_STEPS * s.visits);
     uint64_t margin =
         (s.window.high_bytes - s.window.low_bytes) / pager_average_bytes(s.q);
     lq->pager.check_at_delivered = delivered + max_u64(margin / 2, 1);
