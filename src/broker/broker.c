@@ -211,13 +211,15 @@ expire_and_dispatch(struct broker *b, struct leader_queue *lq, enum timer_kind k
     dispatch(b, lq);
 }
 
-/* Handles a queue's TIMER_PURGE, TIMER_FENCE, TIMER_LIFETIME or TIMER_EXPIRY. The last two can
+/* Handles one of a queue's maintenance timers. TIMER_LIFETIME and TIMER_EXPIRY can
  * delete the queue, which frees lq. */
 static void
 maintain(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
 {
     if (kind == TIMER_PURGE)
         purge_step(b, lq);
+    else if (kind == TIMER_PRODUCERS)
+        producers_expire(b, lq);
     else if (kind == TIMER_FENCE)
         fence_step(b, lq);
     else if (kind == TIMER_LIFETIME)
@@ -259,6 +261,7 @@ fire(struct broker *b, struct timer *timer)
         consumer_restriction_expired(b, timer->owner);
         break;
     case TIMER_PURGE:
+    case TIMER_PRODUCERS:
     case TIMER_EXPIRY:
     case TIMER_LIFETIME:
     case TIMER_FENCE:
@@ -266,9 +269,6 @@ fire(struct broker *b, struct timer *timer)
         break;
     case TIMER_CLIENT_ID:
         connection_retry(b, timer->owner);
-        break;
-    case TIMER_PRODUCERS:
-        producers_expire(b, timer->owner);
         break;
     case TIMER_BACKLOG_EXPIRY:
         backlog_expiry_step(b, timer->owner);
