@@ -45,7 +45,7 @@ struct command_login {
  * (authz.h). */
 struct grant {
     struct credential credential;
-    uint32_t queue; /* For a queue password, the number of its queue. */
+    uint64_t queue; /* For a queue password, the number of its queue. */
     /* One entry for each permission check that the caller has passed. An entry is one
      * byte with the permission mask, followed by the NUL-terminated name that was
      * checked. */

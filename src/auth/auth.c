@@ -52,7 +52,7 @@ name_key(const struct verify *v)
 {
     uint8_t text[sizeof v->queue + LIMIT_USERNAME_BYTES];
     assert(v->username.size <= LIMIT_USERNAME_BYTES);
-    put_u32(text, v->queue);
+    put_u64(text, v->queue);
     if (v->username.size > 0)
         memcpy(text + sizeof v->queue, v->username.data, v->username.size);
     return map_hash(text, sizeof v->queue + v->username.size);

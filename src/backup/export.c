@@ -125,7 +125,7 @@ read_message(struct exporter *e, enum store_kind kind, uint64_t offset)
 static struct slice
 name_of(const struct exporter *e, uint64_t number)
 {
-    const struct queue *q = state_queue(e->state, (uint32_t)number);
+    const struct queue *q = state_queue(e->state, number);
     return slice_from_text(q == NULL           ? ""
                            : q == e->queues[0] ? e->names[0]
                            : q == e->queues[1] ? e->names[1]
@@ -177,7 +177,7 @@ compare_cursors(const struct tree_node *x, const struct tree_node *y)
 
 /* Writes the stored message in e->scratch, which belongs to e->queues[index]. */
 static void
-put_stored(struct exporter *e, uint8_t index, uint64_t segment, uint32_t source_queue)
+put_stored(struct exporter *e, uint8_t index, uint64_t segment, uint64_t source_queue)
 {
     struct import_frame frame = {.type = IMPORT_MESSAGE,
                                  .name = name_of(e, source_queue)};
@@ -492,7 +492,7 @@ put_header(struct exporter *e)
     bytes_put(&source, l->info.cluster_id, sizeof l->info.cluster_id);
     bytes_put_u64(&source, l->counts.digest);
     bytes_put_u64(&source, l->file_bytes);
-    bytes_put_u32(&source, e->queues[0]->number);
+    queue_number_put(&source, e->queues[0]->number);
     bytes_put_text(&source, version_text());
     header.source = slice_of(source.data, source.size);
     for (uint8_t i = 0; i < header.count; i++)

@@ -59,10 +59,10 @@ void
 backup_segment_header_put(uint8_t out[BACKUP_SEGMENT_HEADER_BYTES],
                           const struct listed_segment *s)
 {
-    put_u32(out, s->name.queue);
-    put_u64(out + 4, s->name.id);
-    put_u32(out + 12, s->size_bytes);
-    put_u32(out + 16, s->crc);
+    put_u64(out, s->name.queue);
+    put_u64(out + 8, s->name.id);
+    put_u32(out + 16, s->size_bytes);
+    put_u32(out + 20, s->crc);
     seal(out, BACKUP_SEGMENT_HEADER_BYTES);
 }
 
@@ -70,9 +70,9 @@ bool
 backup_segment_header_get(const uint8_t in[BACKUP_SEGMENT_HEADER_BYTES],
                           struct listed_segment *ret_segment)
 {
-    const struct listed_segment s = {.name = {get_u32(in), get_u64(in + 4)},
-                                     .size_bytes = get_u32(in + 12),
-                                     .crc = get_u32(in + 16)};
+    const struct listed_segment s = {.name = {get_u64(in), get_u64(in + 8)},
+                                     .size_bytes = get_u32(in + 16),
+                                     .crc = get_u32(in + 20)};
     if (!is_sealed(in, BACKUP_SEGMENT_HEADER_BYTES) || s.size_bytes == 0 ||
         s.size_bytes > SEGMENT_MAX_BYTES)
         return false;

@@ -14,7 +14,7 @@
 #include "store/job.h"
 
 #define BACKUP_SECTION_HEADER_BYTES 16
-#define BACKUP_SEGMENT_HEADER_BYTES 24
+#define BACKUP_SEGMENT_HEADER_BYTES 28
 
 /* Encodes the header of a section that has `count` segments of the given store. */
 void backup_section_header_put(uint8_t out[BACKUP_SECTION_HEADER_BYTES],

@@ -1,10 +1,13 @@
 /* Implements the map with chained buckets. The number of buckets is a power of two, and
- * the maximum load factor is 1. The map never shrinks.
+ * the maximum load factor is 1.
  *
  * To grow, the map allocates an array of twice the size, which is cheap because the
  * system supplies zero pages. Each insert then moves MOVE_STEP old buckets. The next
  * doubling needs as many inserts as there are old buckets, so the move always finishes
  * first.
+ *
+ * A sparse map shrinks in the same way, with each removal moving old buckets. Every queue has its
+ * own maps, so they would otherwise keep the sum of all the queues' peaks.
  *
  * Invariants: while `old` is set, a hash is in `old` if its old bucket index is at
  * least `moved`, and in `buckets` otherwise. A lookup therefore searches only one list.
@@ -17,8 +20,14 @@
 #include <assert.h>
 #include <string.h>
 
-#define BUCKETS_FIRST 16
-#define MOVE_STEP     4
+#define BUCKETS_FIRST  16
+#define MOVE_STEP      4
+/* A map with fewer nodes than 1/SPARSE_DIVISOR of its buckets keeps 1/SHRINK_DIVISOR of them. */
+#define SPARSE_DIVISOR 16
+#define SHRINK_DIVISOR 4
+#define SHRINK_STEP                                                                    \
+    (2 * SPARSE_DIVISOR)       /* The move ends before the map is sparse again. */
+#define SHRINK_MIN_BUCKETS 256 /* A smaller map keeps its buckets. */
 
 /* The hash key. It is set before threads start and is read-only afterwards. Tests use
  * the initial value. */
@@ -146,26 +155,34 @@ push(struct map_node **list, struct map_node *node)
 }
 
 static void
-start_growing(struct map *m)
+start_resize(struct map *m, struct map_node **buckets, size_t size)
 {
-    size_t size = m->buckets == NULL ? BUCKETS_FIRST : (m->mask + 1) * 2;
     m->old = m->buckets;
     m->old_mask = m->mask;
     m->moved = 0;
-    m->buckets = mem_calloc(size, sizeof(struct map_node *));
+    m->buckets = buckets;
     m->mask = size - 1;
     m->any = 0;
 }
 
 static void
-keep_growing(struct map *m)
+start_growing(struct map *m)
 {
-    for (int i = 0; i < MOVE_STEP; i++) {
+    size_t size = m->buckets == NULL ? BUCKETS_FIRST : (m->mask + 1) * 2;
+    start_resize(m, mem_calloc(size, sizeof(struct map_node *)), size);
+}
+
+static void
+move_buckets(struct map *m, int count)
+{
+    for (int i = 0; i < count; i++) {
         struct map_node *node = m->old[m->moved];
         m->old[m->moved++] = NULL;
         while (node != NULL) {
             struct map_node *next = node->next;
-            push(&m->buckets[node->hash & m->mask], node);
+            size_t index = node->hash & m->mask;
+            push(&m->buckets[index], node);
+            m->any = index < m->any ? index : m->any;
             node = next;
         }
         if (m->moved > m->old_mask) {
@@ -174,15 +191,22 @@ keep_growing(struct map *m)
             break;
         }
     }
-    /* Restart map_any()'s search, because the moved nodes may be in any bucket. */
-    m->any = 0;
+}
+
+static void
+start_shrinking(struct map *m)
+{
+    size_t size = (m->mask + 1) / SHRINK_DIVISOR;
+    struct map_node **buckets = mem_try_calloc(size, sizeof(struct map_node *));
+    if (buckets != NULL)
+        start_resize(m, buckets, size);
 }
 
 void
 map_insert(struct map *m, struct map_node *node, uint64_t hash)
 {
     if (m->old != NULL)
-        keep_growing(m);
+        move_buckets(m, MOVE_STEP);
     else if (m->buckets == NULL || m->count > m->mask)
         start_growing(m);
     node->hash = hash;
@@ -229,7 +253,7 @@ map_reserve(struct map *m, size_t count)
 }
 
 void
-map_remove(struct map *m, struct map_node *node)
+map_unlink(struct map *m, struct map_node *node)
 {
     assert(m->count > 0);
     struct map_node **link = bucket_of(m, node->hash);
@@ -240,6 +264,16 @@ map_remove(struct map *m, struct map_node *node)
     *link = node->next;
     node->next = NULL;
     m->count--;
+}
+
+void
+map_remove(struct map *m, struct map_node *node)
+{
+    map_unlink(m, node);
+    if (m->old != NULL)
+        move_buckets(m, SHRINK_STEP);
+    else if (m->mask + 1 >= SHRINK_MIN_BUCKETS && m->count < m->mask / SPARSE_DIVISOR)
+        start_shrinking(m);
 }
 
 struct map_node *
@@ -265,7 +299,7 @@ map_any(struct map *m)
      * calls do not have to search that array. */
     assert(m->old != NULL);
     while (m->old != NULL)
-        keep_growing(m);
+        move_buckets(m, MOVE_STEP);
     while (m->buckets[m->any] == NULL)
         m->any++;
     return m->buckets[m->any];

@@ -1,4 +1,4 @@
-/* An intrusive hash map that grows incrementally.
+/* An intrusive hash map that grows and shrinks incrementally.
  *
  * The caller computes the hashes (map_hash()) and compares the keys. While the map
  * grows, each insert moves a few buckets, so no insert stalls even with a million
@@ -17,7 +17,7 @@ struct map_node {
 
 struct map {
     struct map_node **buckets; /* NULL until the first insert. */
-    struct map_node **old;     /* The previous buckets while the map grows, or NULL. */
+    struct map_node **old;     /* The previous buckets during a resize, or NULL. */
     size_t mask;
     size_t old_mask;
     size_t moved; /* The number of old buckets that have been moved. */
@@ -50,6 +50,8 @@ void map_reserve(struct map *m, size_t count);
 
 /* Removes a node, which must be in the map. */
 void map_remove(struct map *m, struct map_node *node);
+/* Works like map_remove(), but never shrinks the map. */
+void map_unlink(struct map *m, struct map_node *node);
 
 /* Returns a node with this hash for which cb returns true, or NULL. */
 struct map_node *

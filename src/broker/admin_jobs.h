@@ -23,7 +23,7 @@ struct admin_job {
     uint64_t owner; /* The value of admin_job_owner() for the tenant. */
     /* Copies of tenant.queue and tenant.id, which are used to find the tenant when the
      * job ends. */
-    uint32_t queue;
+    uint64_t queue;
     char id[LIMIT_ACCESS_ID_BYTES + 1];
 };
 

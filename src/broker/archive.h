@@ -11,6 +11,6 @@
 
 /* Drops the oldest count segments of a topic at an operator's request. The topic must
  * have at least that many. Leader only. */
-void broker_drop_segments(struct broker *b, uint32_t topic, uint32_t count);
+void broker_drop_segments(struct broker *b, uint64_t topic, uint32_t count);
 
 #endif

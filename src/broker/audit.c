@@ -133,7 +133,7 @@ put_setting(const struct broker *b, struct draft *d, enum setting_id id, uint64_
 {
     const char *name = setting_info(id)->name;
     if (id == SETTING_DEAD_LETTER_QUEUE) {
-        const struct queue *target = state_queue(b->state, (uint32_t)value);
+        const struct queue *target = state_queue(b->state, value);
         json_put_string(&d->w, name, target == NULL ? "" : target->name);
     } else if (setting_is_unlimited(id, value)) {
         json_put_string(&d->w, name, SETTING_UNLIMITED);

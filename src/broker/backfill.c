@@ -19,6 +19,7 @@
 #include "broker/dispatch.h"
 #include "broker/filter_pace.h"
 #include "broker/internal.h"
+#include "broker/overflow.h"
 #include "broker/storage_quota.h"
 #include "broker/subscription_budget.h"
 #include "broker/task.h"
@@ -117,7 +118,8 @@ static struct capacity
 capacity_of(const struct broker *b, const struct subscription *sub, unsigned quarters)
 {
     const struct queue *q = sub->queue;
-    if (has_full_dlq(b, q) || lacks_disk_space(b, q))
+    if (has_full_dlq(b, q) || lacks_disk_space(b, q) ||
+        (overflow_serves(sub) && overflow_replaces_backlog(b, sub)))
         return (struct capacity){0, 0};
     return (struct capacity){
         left_of((q->settings[SETTING_MAX_MESSAGES] * quarters + 3) / 4,

@@ -22,7 +22,7 @@ struct subscription;
  * lq, topic and timer. */
 struct backfill {
     struct leader_queue *lq; /* The subscription's queue. */
-    uint32_t topic;          /* The queue number of the subscription's topic. */
+    uint64_t topic;          /* The queue number of the subscription's topic. */
     struct timer *timer;     /* The owner's timer, which runs the next step. */
     struct read read;
     /* The node in the list broker.backfills. The backfill is in that list while `read`

@@ -192,7 +192,7 @@ uint32_t broker_format_version(const struct broker *b);
 /* Adds network traffic to a queue's usage statistics. `sent` and `received` are the
  * bytes transferred on the queue's client connections since the previous call. */
 void
-broker_add_usage(struct broker *b, uint32_t queue, uint64_t sent, uint64_t received);
+broker_add_usage(struct broker *b, uint64_t queue, uint64_t sent, uint64_t received);
 /* Returns the number of a batch whose commit proves that this node was still the leader
  * at the time of the call, or 0 if it is not the leader. Consistent reads wait for that
  * commit. So does a fenced leader, which sends no output until it has confirmed its
@@ -252,7 +252,7 @@ void broker_take_rpcs(struct broker *b, struct mail_list *out);
 struct verify {
     /* Identifies the client and its gateway. Pass it to broker_verified(). */
     uint64_t conn;
-    uint32_t queue;
+    uint64_t queue;
     const struct login_secret *secret; /* The role's current credentials. Never NULL. */
     const struct login_secret
         *previous;         /* The previous credentials if still valid, or NULL. */

@@ -78,6 +78,16 @@ disk_space_free_bytes(const struct broker *b, const struct queue *q)
 }
 
 uint64_t
+disk_space_total_bytes(const struct broker *b, enum store_kind kind)
+{
+    uint64_t margin = b->disk.space[kind].margin_bytes;
+    uint64_t files_bytes =
+        b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE] + b->state->backlog_bytes;
+    return margin == 0 ? UINT64_MAX
+                       : max_u64(free_above(b, kind, 0) + files_bytes, margin);
+}
+
+uint64_t
 disk_space_small_bytes(const struct broker *b, const struct queue *q)
 {
     uint64_t margin = margin_of(b, q);
@@ -117,7 +127,7 @@ disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_b
          * snapshot. */
         return !exceeds_share(
             b, q, q->counts.segment_bytes + queue_resident_bytes(q) + size_bytes);
-    if (q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 ||
+    if ((q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 && t->first == t->count) ||
         !exceeds_share(b, q, topic_archive_bytes(t) + size_bytes))
         return true;
     uint64_t from = topic_needed_from(t);

@@ -41,6 +41,10 @@ struct disk_space {
 void
 broker_set_free_space(struct broker *b, enum store_kind kind, struct disk_space space);
 
+/* Returns the space that archives and backlogs use or could use on the disks of a store, or
+ * UINT64_MAX if it is unknown. Storing messages does not change the result, which is never 0. */
+uint64_t disk_space_total_bytes(const struct broker *b, enum store_kind kind);
+
 /* Returns the total size of the archive segments that the broker has trimmed to free disk
  * space since it was created. */
 uint64_t broker_trimmed_bytes(const struct broker *b);

@@ -21,7 +21,7 @@ enum sight {
 };
 
 static bool
-may_inspect(const struct viewer *viewer, uint32_t queue, struct slice name)
+may_inspect(const struct viewer *viewer, uint64_t queue, struct slice name)
 {
     if (viewer->key == NULL)
         return queue != 0 && viewer->queue == queue;

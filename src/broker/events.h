@@ -27,7 +27,7 @@ struct stored_event;
  * viewer sees nothing. */
 struct viewer {
     bool is_operator; /* If set, the viewer is an operator and sees all events. */
-    uint32_t queue;   /* The id of the queue that the viewer administers. */
+    uint64_t queue;   /* The id of the queue that the viewer administers. */
     /* If not NULL, this access key's permissions apply instead of `queue`. */
     const struct access_key *key;
 };

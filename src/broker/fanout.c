@@ -13,6 +13,7 @@
 #include "broker/backfill.h"
 #include "broker/filter_pace.h"
 #include "broker/internal.h"
+#include "broker/overflow.h"
 #include "broker/storage_quota.h"
 #include "broker/subscriber.h"
 #include "queue/message_source.h"
@@ -48,17 +49,23 @@ prefetch_after(const struct topic *t, uint32_t index)
     }
 }
 
+/* Returns true if the topic keeps the messages for the subscription while it is behind. */
+static bool
+can_catch_up(const struct subscription *sub)
+{
+    return sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0 || overflow_serves(sub);
+}
+
 /* Returns the rate limit (broker/filter_pace.h) of the tenant that pays for evaluating the
  * subscription's filter, or NULL if the publisher pays.
  *
  * A JMS subscriber needs only the consume permission, so it must not be able to throttle the
- * publishers. The subscriber can pay only if the topic has an archive, where the messages wait while
+ * publishers. The messages wait in the topic's archive or overflow while
  * the subscriber exceeds its rate limit. */
 static uint64_t *
 subscriber_pace(const struct subscription *sub)
 {
-    return sub->fields.options.language == FILTER_JMS_SELECTOR &&
-                   sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0 &&
+    return sub->fields.options.language == FILTER_JMS_SELECTOR && can_catch_up(sub) &&
                    sub->queue != NULL && name_is_subscriber(sub->fields.queue)
                ? &sub->queue->tenant->archive_filter_pace_ns
                : NULL;
@@ -192,7 +199,8 @@ fanout_charge(const struct broker *b,
         pageable += q != NULL && !q->is_dedicated;
     }
     charge.resident_bytes += copies * message_max_cost_bytes(0, true) + ENVELOPE_BYTES +
-                             ENVELOPE_ORIGIN_BYTES + STORED_NAME_BYTES;
+                             ENVELOPE_ORIGIN_BYTES + STORED_NAME_BYTES +
+                             ARCHIVE_SEGMENT_COST_BYTES;
     charge.stored_bytes += excess_u64(copies, 1) * MESSAGE_COST_BYTES +
                            excess_u64(pageable, 1) * publish->body->size;
     return charge;
@@ -223,8 +231,8 @@ check_copies(const struct broker *b,
     return 0;
 }
 
-/* If the topic has an archive, a subscription with a full queue catches up later. Without an
- * archive it would lose the message, so the publish is rejected.
+/* A subscription with a full queue catches up later from the archive or the overflow. If it has
+ * neither, it would lose the message, so the publish is rejected.
  *
  * fanout_publish() normally follows immediately, and reuses the result of the filters. */
 unsigned
@@ -243,7 +251,7 @@ fanout_check(const struct broker *b,
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
         if (subscription_is_selected(t, i, lq->matches) && sub->queue != NULL &&
-            !subscription_has_capacity(b, sub))
+            !can_catch_up(sub) && !subscription_has_capacity(b, sub))
             return subscription_full_code(b, sub);
     }
     return 0;
@@ -271,9 +279,6 @@ leave_full_ones_behind(struct broker *b,
                        const struct message_fields *fields)
 {
     const struct topic *t = lq->queue->topic;
-    /* If the topic has no archive, no subscription can fall behind. fanout_check() has
-     * then verified that every matching subscription can accept the message. */
-    bool has_archive = lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;
     /* Copies that nobody needs yet must not use up the publisher's memory. */
     bool has_spare =
         memory_available(b, MEMORY_SPARE, fields->account, NULL) > fields->body_size;
@@ -282,7 +287,8 @@ leave_full_ones_behind(struct broker *b,
         const struct subscription *sub = t->subscriptions[i];
         if (!subscription_is_selected(t, i, lq->matches))
             continue;
-        if (sub->queue == NULL || !has_archive ||
+        /* fanout_check() has verified that a subscription that cannot catch up has capacity. */
+        if (sub->queue == NULL || !can_catch_up(sub) ||
             (subscription_has_capacity(b, sub) && !is_out_of_pace(b, sub) &&
              (has_spare || subscription_is_short(b, sub)))) {
             const struct queue *q = subscription_destination(b->state, sub);
@@ -357,7 +363,8 @@ fanout_publish(struct broker *b,
     p->order = leave_full_ones_behind(b, lq, &p->fields);
     p->envelope = write_envelope(envelope, t->end.sequence, labels);
     p->fields.envelope_size = (uint16_t)p->envelope.size;
-    p->location = topic_next_location(q, p->fields.received_ms);
+    uint64_t max_bytes = overflow_archive_max_bytes(b, q);
+    p->location = topic_next_location_within(t, max_bytes, p->fields.received_ms);
 
     batch_begin(b, p->fields.durability == 2);
     add_matches(b, lq);
@@ -368,7 +375,7 @@ fanout_publish(struct broker *b,
     work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
     if (p->location.is_archived)
         disk_space_archived(b, q, p->encoded.size);
-    if (topic_archive_bytes(t) > q->settings[SETTING_ARCHIVE_MAX_BYTES])
+    if (topic_archive_bytes(t) > max_bytes)
         fanout_trim(b, lq);
 }
 
@@ -397,11 +404,14 @@ fanout_trim(struct broker *b, struct leader_queue *lq)
 {
     struct queue *q = lq->queue;
     const struct topic *t = q->topic;
+    uint64_t max_bytes = overflow_archive_max_bytes(b, q);
+    uint64_t needed_from =
+        q->settings[SETTING_ARCHIVE_MAX_BYTES] > 0 ? 0 : overflow_needed_from(q);
     uint32_t count = 0;
     for (; count < t->count - t->first && count < LIMIT_BULK_MESSAGES; count++) {
         const struct archive_segment *segment = &t->segments[t->first + count];
-        if (t->end.position - segment->start.position <=
-                q->settings[SETTING_ARCHIVE_MAX_BYTES] &&
+        if (t->end.position - segment->start.position <= max_bytes &&
+            segment->start.position + segment->size_bytes > needed_from &&
             segment->last_ms + DAY_MS * q->settings[SETTING_ARCHIVE_DAYS] >=
                 b->clock.time_ms)
             break;
@@ -411,7 +421,7 @@ fanout_trim(struct broker *b, struct leader_queue *lq)
 }
 
 void
-broker_drop_segments(struct broker *b, uint32_t topic, uint32_t count)
+broker_drop_segments(struct broker *b, uint64_t topic, uint32_t count)
 {
     struct queue *q = state_queue(b->state, topic);
     uint64_t before = topic_archive_bytes(q->topic);

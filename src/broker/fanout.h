@@ -17,8 +17,8 @@ uint64_t fanout_max_bytes(const struct queue *topic, unsigned count);
 /* Performs the topic-specific checks of publish_check(), and charges the work of the topic's
  * filters to the publishing tenant. `charge` is the result of publish_charge(). Returns 0,
  * FAILURE_FILTER_WORK, FAILURE_FILTER_RATE, or an error of memory_admit() or
- * storage_quota_check_disk() for all copies together. If the topic has no archive and the queue of a
- * matching subscription is full, returns the result of subscription_full_code(). */
+ * storage_quota_check_disk() for all copies together. If a matching subscription is full and
+ * cannot catch up later (broker/overflow.h), returns the result of subscription_full_code(). */
 unsigned fanout_check(const struct broker *b,
                       const struct leader_queue *lq,
                       struct tenant *tenant,
@@ -43,7 +43,8 @@ void fanout_publish(struct broker *b,
 /* Drops the oldest count segments of a topic with one record, and returns their total size.
  * count is 1 to LIMIT_BULK_MESSAGES. */
 uint64_t fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count);
-/* Drops the segments that exceed archive-days or archive-max-bytes. */
+/* Drops the segments that exceed archive-days or archive-max-bytes, and those of an overflow
+ * (broker/overflow.h) that all subscribers have read. */
 void fanout_trim(struct broker *b, struct leader_queue *lq);
 
 #endif

@@ -26,6 +26,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/broker.c src/broker/broker.h \
 	src/broker/browser.c src/broker/browser.h \
 	src/broker/bulk.c \
+	src/broker/change_rate.c src/broker/change_rate.h \
 	src/broker/check.c \
 	src/broker/client.c src/broker/client.h \
 	src/broker/client_batch.c src/broker/client_batch.h \
@@ -58,6 +59,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/operate.c src/broker/operate.h \
 	src/broker/outbox.c src/broker/outbox.h \
 	src/broker/producer.c src/broker/producer.h \
+	src/broker/overflow.c src/broker/overflow.h \
 	src/broker/page_in.c \
 	src/broker/page_out.c \
 	src/broker/page_records.c src/broker/page_records.h \

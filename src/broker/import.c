@@ -544,7 +544,7 @@ add_dead_source(struct import *x, struct slice name)
     if (source == NULL || source == q || source->is_dedicated ||
         source->fence.phase != FENCE_NONE)
         return 0;
-    uint32_t number = (uint32_t)source->settings[SETTING_DEAD_LETTER_QUEUE];
+    uint64_t number = source->settings[SETTING_DEAD_LETTER_QUEUE];
     if (number != 0 && state_queue(s, number) == NULL)
         operate_apply(x->b,
                       &(struct record){

@@ -32,10 +32,6 @@
  * sends them. A requester that never reads its replies must not use up that tenant's
  * quota. */
 #define TEMPORARY_MEMORY_BYTES (64u << 20)
-/* The count of queue numbers that only ordinary queues may use. Queue numbers are
- * never reused, and almost any AMQP client can create and delete temporary queues
- * and JMS subscriber queues at a high rate. */
-#define KEPT_QUEUE_NUMBERS     (1u << 28)
 
 static void
 set_unless_configured(uint64_t *settings, enum setting_id id, uint64_t value)
@@ -57,10 +53,14 @@ adjust_settings(struct slice name, uint16_t options, uint64_t *settings)
     if (!(options & LINK_STANDARD_OUTCOMES))
         settings[SETTING_ON_REJECT] = POLICY_DISCARD;
     set_unless_configured(settings, SETTING_DELETE_UNUSED_SECS, AUTO_UNUSED_SECS);
-    if (name_is_topic(name))
+    if (name_is_topic(name)) {
         settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
-    else
+        /* The overflow (broker/overflow.h) keeps messages as long as a durable subscriber does. */
+        settings[SETTING_ARCHIVE_DAYS] =
+            max_u64(settings[SETTING_ARCHIVE_DAYS], DURABLE_RETENTION_SECS / 86400);
+    } else {
         set_unless_configured(settings, SETTING_MAX_DELIVERIES, AUTO_DELIVERIES);
+    }
     if (name_is_reserved(name))
         settings[SETTING_DELETE_UNUSED_SECS] =
             name_is_durable(name) ? DURABLE_UNUSED_SECS : 0;
@@ -99,8 +99,6 @@ link_create(struct broker *b,
     struct queue_spec spec = {
         .name = name, .tier = TIER_STANDARD, .may_be_reserved = true};
     uint64_t batch;
-    if (name_is_reserved(name) && !operate_has_queue_ids(b, KEPT_QUEUE_NUMBERS))
-        return FAILURE_QUEUES;
     memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
     adjust_settings(name, options, spec.settings);
     if (topic != NULL) {

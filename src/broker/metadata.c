@@ -2,6 +2,7 @@
 #include "broker/metadata.h"
 
 #include "base/text.h"
+#include "broker/change_rate.h"
 #include "broker/internal.h"
 #include "broker/operate.h"
 #include "broker/policy.h"
@@ -113,7 +114,11 @@ broker_metadata_prepare(const struct broker *b,
         return FAILURE_ARGUMENT;
     if (count_tags(contents(ret_map)) > METADATA_TAGS)
         return FAILURE_TAGS;
-    return ret_map->size > old.size ? admit(b, q, ret_map->size - old.size) : 0;
+    if (slice_equal(contents(ret_map), old))
+        return 0;
+    unsigned code =
+        ret_map->size > old.size ? admit(b, q, ret_map->size - old.size) : 0;
+    return code != 0 ? code : change_rate_admit(b, q, ret_map->size);
 }
 
 uint64_t

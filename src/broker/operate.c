@@ -118,7 +118,7 @@ broker_raise_format_version(struct broker *b, uint32_t version, uint64_t *ret_ba
 bool
 operate_has_queue_ids(const struct broker *b, uint32_t count)
 {
-    return b->state->next_queue <= UINT32_MAX - count;
+    return b->state->next_queue <= QUEUE_NUMBER_LIMIT - count;
 }
 
 /* An access key that has the admin permission on "*" and no explicit quota acts as the

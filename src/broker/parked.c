@@ -15,7 +15,7 @@
 struct parked {
     struct list_node in_parking;
     struct rpc_msg *rpc; /* NULL while the request is being handled. */
-    uint32_t queue;
+    uint64_t queue;
     uint64_t pass; /* The last pass that has reached this request. */
     /* The logged-in client, or NULL for an API request or an operator's request. */
     struct client *client;
@@ -55,7 +55,7 @@ parked_free(struct broker *b, struct parked *p)
 /* Requests with and without a logged-in client are counted separately, so that forged receipt
  * handles cannot lock out an admin. */
 static bool
-is_full(const struct parking *parking, uint32_t queue, bool has_client)
+is_full(const struct parking *parking, uint64_t queue, bool has_client)
 {
     uint32_t all = 0;
     uint32_t own = 0;

@@ -44,7 +44,7 @@ quota_tenant_name(const struct state *s, const struct tenant *t)
     else if (q != NULL)
         (void)snprintf(result.text, sizeof result.text, "queue:%s", q->name);
     else
-        (void)snprintf(result.text, sizeof result.text, "queue:#%" PRIu32, t->queue);
+        (void)snprintf(result.text, sizeof result.text, "queue:#%" PRIu64, t->queue);
     return result;
 }
 
@@ -62,6 +62,6 @@ struct tenant *
 quota_find_tenant(const struct state *s, uint64_t number)
 {
     if (number >= TENANT_OF_QUEUE)
-        return tenant_of_key(s, KEY_NONE, state_queue(s, (uint32_t)number));
+        return tenant_of_key(s, KEY_NONE, state_queue(s, number - TENANT_OF_QUEUE));
     return tenant_of_key(s, (uint32_t)number, NULL);
 }

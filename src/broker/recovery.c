@@ -27,7 +27,7 @@ find_segment(const struct broker *b, const struct recovery_progress *p)
 }
 
 void
-broker_recovery_start(struct broker *b, uint32_t queue, uint64_t segment)
+broker_recovery_start(struct broker *b, uint64_t queue, uint64_t segment)
 {
     assert(b->is_leading && b->recovery == NULL);
     struct recovery *r = b->recovery = mem_calloc(1, sizeof *r);

@@ -13,7 +13,7 @@
 struct broker;
 
 struct recovery_progress {
-    uint32_t queue; /* The queue number. */
+    uint64_t queue; /* The queue number. */
     uint64_t segment;
     enum recovery_stage {
         RECOVERY_READING,
@@ -27,7 +27,7 @@ struct recovery_progress {
 
 /* Starts to recover an existing segment of the queue with this number. The broker must be
  * leading and must have no recovery. */
-void broker_recovery_start(struct broker *b, uint32_t queue, uint64_t segment);
+void broker_recovery_start(struct broker *b, uint64_t queue, uint64_t segment);
 
 /* Returns the progress of the recovery, or NULL if there is none. The result is valid until
  * the recovery ends. */

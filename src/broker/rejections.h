@@ -15,7 +15,7 @@ struct broker;
 struct rejections {
     uint32_t row_count;
     struct rejection_row {
-        uint32_t queue; /* The queue number. The queue may have been deleted since. */
+        uint64_t queue; /* The queue number. The queue may have been deleted since. */
         unsigned code;  /* The error code (rpc/error.h). */
         uint64_t messages;
     } rows[REJECTION_ROWS];

@@ -60,7 +60,7 @@ struct zone {
 /* The zones of one segment in file order. They cover all remaining messages before the
  * end of the last zone. */
 struct zone_map {
-    uint32_t queue;
+    uint64_t queue;
     uint64_t segment;
     bool is_by_position; /* True if the zones have positions instead of ids. */
     uint32_t count;
@@ -68,7 +68,7 @@ struct zone_map {
 };
 
 struct extent {
-    uint32_t queue;
+    uint64_t queue;
     uint64_t segment;
     struct zone zone;
 };
@@ -123,7 +123,7 @@ selects_ids(const struct scan_selection *s,
 
 static bool
 selects_stream(const struct scan_selection *s,
-               uint32_t queue,
+               uint64_t queue,
                const struct backlog_stream *stream)
 {
     return (s->queue == 0 || s->queue == queue) &&

@@ -48,9 +48,9 @@ struct scans {
 
 struct scan_selection {
     enum scan_class class;
-    uint32_t queue; /* The number of the queue to search, or 0 for all queues. */
+    uint64_t queue; /* The number of the queue to search, or 0 for all queues. */
     /* For SCAN_FOR_HANDLES, the number of the queue that received the request. */
-    uint32_t requester;
+    uint64_t requester;
     bool has_live; /* True if waiting messages are selected. */
     bool has_dead; /* True if dead letters are selected. */
     /* If set, the scan runs from `high` down to `low`, and otherwise from `low` up. */
@@ -76,7 +76,7 @@ struct window_entry {
     /* The node in window_view.entries, which is ordered by id. */
     struct tree_node in_window;
     struct uuid id;
-    uint32_t queue;
+    uint64_t queue;
     uint32_t number; /* The message's number in its segment. */
     uint64_t segment;
     uint32_t size_bytes;

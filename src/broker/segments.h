@@ -20,7 +20,7 @@ enum store_kind {
 struct segment_read {
     uint64_t id;
     enum store_kind store;
-    uint32_t queue; /* The number of the topic or queue. */
+    uint64_t queue; /* The number of the topic or queue. */
     /* The id of a backlog segment, or the byte position in the topic's archive at which
      * an archive segment starts. */
     uint64_t segment;

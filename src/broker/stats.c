@@ -180,7 +180,7 @@ usage_row(struct broker *b, struct leader_queue *lq)
 }
 
 void
-broker_add_usage(struct broker *b, uint32_t queue, uint64_t sent, uint64_t received)
+broker_add_usage(struct broker *b, uint64_t queue, uint64_t sent, uint64_t received)
 {
     const struct queue *q = b->is_leading ? state_queue(b->state, queue) : NULL;
     if (q == NULL)

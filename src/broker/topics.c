@@ -6,6 +6,7 @@
 
 #include "base/minmax.h"
 #include "broker/audit.h"
+#include "broker/change_rate.h"
 #include "broker/internal.h"
 #include "broker/operate.h"
 #include "broker/quota.h"
@@ -110,6 +111,12 @@ set_options(const struct broker *b,
         is_blocked(state_queue_by_name(b->state, fields->queue), is_import) ||
         is_blocked(state_queue_by_name(b->state, options->fallback), is_import))
         return FAILURE_MOVING;
+    /* JMS clients create subscribers without filters at a high rate, and do not retry. */
+    if (!is_import && options->filter.size + options->notes.size > 0)
+        code = change_rate_admit(b, state_queue_by_name(b->state, fields->queue),
+                                 options->filter.size + options->notes.size);
+    if (code != 0)
+        return code;
     struct predicate *predicate =
         predicate_compile(options->language, options->filter, NULL);
     if (predicate == NULL)

@@ -24,7 +24,7 @@ enum series {
 
 struct queue_depths {
     struct tree_node in_depths;
-    uint32_t number;    /* The queue's number. */
+    uint64_t number;    /* The queue's number. */
     uint64_t used_step; /* The last step in which the queue had a message. */
     uint32_t values[DEPTHS_STEPS][SERIES_COUNT]; /* Larger values saturate. */
 };
@@ -38,8 +38,8 @@ ring_of(const struct tree_node *node)
 static int
 by_number_cb(const void *key, const struct tree_node *node)
 {
-    uint32_t a = *(const uint32_t *)key;
-    uint32_t b = CONTAINER_OF(node, struct queue_depths, in_depths)->number;
+    uint64_t a = *(const uint64_t *)key;
+    uint64_t b = CONTAINER_OF(node, struct queue_depths, in_depths)->number;
     return (a > b) - (a < b);
 }
 

@@ -26,7 +26,7 @@ struct depths {
      * Steps are time intervals that are numbered from 1970, and a step's position is
      * its number modulo DEPTHS_STEPS. */
     uint64_t steps[DEPTHS_STEPS];
-    uint32_t next_queue; /* The number at which an unfinished sample continues, or 0. */
+    uint64_t next_queue; /* The number at which an unfinished sample continues, or 0. */
     uint64_t step;       /* The step in which the latest sample began. */
 };
 

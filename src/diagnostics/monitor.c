@@ -21,8 +21,8 @@ monitored(const struct tree_node *node)
 static int
 by_number_cb(const void *key, const struct tree_node *node)
 {
-    uint32_t a = *(const uint32_t *)key;
-    uint32_t b = CONTAINER_OF(node, struct monitored_queue, in_monitor)->number;
+    uint64_t a = *(const uint64_t *)key;
+    uint64_t b = CONTAINER_OF(node, struct monitored_queue, in_monitor)->number;
     return (a > b) - (a < b);
 }
 

@@ -18,7 +18,7 @@
 struct monitored_queue {
     struct tree_node in_monitor;
     /* The queue's number. The queue may have been deleted since the last scan. */
-    uint32_t number;
+    uint64_t number;
     struct queue_sample sample;
     struct rates rates;
     struct problems problems;
@@ -43,7 +43,7 @@ struct monitor {
     struct tree queues;                         /* Ordered by queue number. */
     uint64_t since_ms;   /* The time of the first queue scan, or 0 if there was none. */
     uint64_t at_ms;      /* The time at which the last queue scan ended. */
-    uint32_t next_queue; /* The number at which an unfinished scan continues, or 0. */
+    uint64_t next_queue; /* The number at which an unfinished scan continues, or 0. */
     /* The last time at which a running import advanced, according to the last complete scan [0] and
      * to the current one [1]. 0 if it has found no import. */
     uint64_t imports_ms[2];

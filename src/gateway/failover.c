@@ -258,6 +258,7 @@ gateway_failover(struct gateway *g)
     char fields[200];
     disconnect_unresolved(g);
     deliver_logged_replies(g);
+    gateway_abandon_requests(g);
     attach_all(g);
     retry_all(g);
     if (before.clients == 0)

@@ -18,7 +18,7 @@ code_header(struct codec *c, struct gateway_header *h)
         &h->commit,      &h->delivered_index, &h->awaited, &h->clock_ms,
         &h->echo_ms,
     };
-    CODE_UP_TO(c, h->type, GATEWAY_USAGE);
+    CODE_UP_TO(c, h->type, GATEWAY_TRANSFER);
     CODE(c, h->nonce);
     CODE(c, h->wants_bodies);
     CODE_UP_TO(c, h->total_bytes, GATEWAY_PAYLOAD_BYTES);

@@ -35,7 +35,7 @@ open_channel(struct gateway *g)
                  channel_heartbeat_ms(g->options.election_ms));
     g->nonce++;
     g->serial = g->reattaches = g->hello_ms = g->current_ms = g->reported_applied =
-        g->body_wait_since_ms = 0;
+        g->body_wait_since_ms = g->transfer_ms = 0;
 }
 
 static void
@@ -167,6 +167,7 @@ follow_epoch(struct gateway *g)
 {
     if (g->epoch == g->state->epoch_floor_ms && g->leader == g->state->epoch_leader)
         return;
+    gateway_score_requests(g);
     g->epoch = g->state->epoch_floor_ms;
     g->leader = g->state->epoch_leader;
     close_channel(g);
@@ -228,7 +229,7 @@ gateway_tick(struct gateway *g, struct gateway_view view, uint64_t now_ms)
 }
 
 void
-gateway_add_usage(struct gateway *g, uint32_t queue, uint64_t sent, uint64_t received)
+gateway_add_usage(struct gateway *g, uint64_t queue, uint64_t sent, uint64_t received)
 {
     if (g->serial == 0 || sent + received == 0)
         return;
@@ -311,6 +312,8 @@ gateway_receive(struct gateway *g,
      * gateway.h). */
     if (peer != g->leader || header->epoch != g->epoch)
         return ST_OK;
+    if (header->type == GATEWAY_TRANSFER)
+        g->transfer_ms = now_ms;
     if (header->type == GATEWAY_WELCOME && g->serial == 0 &&
         header->nonce == g->nonce) {
         g->serial = header->serial;
@@ -339,6 +342,12 @@ gateway_peer_up(struct gateway *g, uint64_t peer)
     /* Send a frame now, so that the leader detects any frames lost while the link was
      * down. */
     g->channel.is_due = true;
+}
+
+void
+gateway_expect_transfer(struct gateway *g)
+{
+    g->transfer_ms = g->now_ms;
 }
 
 bool

@@ -26,6 +26,8 @@
  *   W4 A client is closed if these rules cannot be kept for it. All clients are closed if the
  *      node has had no leader for LIMIT_FAILOVER_WAIT_MS, or has been missing a change to
  *      queues or access keys for longer than that.
+ *   W5 A request is not retried after several leaders have failed while they had it. Its client
+ *      is closed instead (retry_limit.c).
  *
  * The network threads limit the memory of pending requests, and stop reading when their
  * budget is used up. The gateway counts the pending requests of closed connections
@@ -78,7 +80,7 @@ void gateway_handle(struct gateway *g, struct rpc_msg *rpc);
  * node for its usage statistics. The byte counts are dropped if the gateway has no
  * channel to such a leader. */
 void
-gateway_add_usage(struct gateway *g, uint32_t queue, uint64_t sent, uint64_t received);
+gateway_add_usage(struct gateway *g, uint64_t queue, uint64_t sent, uint64_t received);
 /* Sends frames to the leader and appends the output for the network threads to out.
  * Call it at the end of each iteration. */
 void gateway_flush(struct gateway *g, uint64_t now_ms, struct mail_list *out);
@@ -104,6 +106,9 @@ struct slice
 gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint16_t part);
 
 /* --- For the leader side on the same node --- */
+
+/* Records that the leader has begun a planned transfer, so that the end of its epoch is no failure. */
+void gateway_expect_transfer(struct gateway *g);
 
 /* Returns the next message for the broker, which the caller owns, or NULL. If
  * is_reattaches_only is true, stops after the messages that reattach clients. */
@@ -143,8 +148,8 @@ struct gateway_status {
     uint64_t recovered_total;  /* Replies recovered from the log. */
     uint64_t retried_total;    /* Requests retried on a new leader. */
     /* The number of clients that the gateway closed because it had no usable leader, or
-     * could not determine the outcome of their requests (invariant W4 at the top of
-     * this file). */
+     * could not determine the outcome of their requests or retry them (invariants W4 and W5
+     * at the top of this file). */
     uint64_t closed_total;
 };
 

@@ -47,6 +47,9 @@ struct gateway_client {
      * first. Most acks remove the first of them. */
     struct sent_message *sent;
     uint32_t sent_from, sent_end, sent_capacity;
+    /* Nonzero only during gateway_score_requests(): how many of the newest pending requests the
+     * leader cannot have received, and how many before those it has not acknowledged. */
+    uint32_t unsent, unacknowledged;
 };
 
 struct gateway {
@@ -71,7 +74,8 @@ struct gateway {
     /* The channel's serial number, or 0 until the leader's WELCOME frame arrives. */
     uint64_t serial;
     uint64_t hello_ms;
-    uint64_t served_ms; /* When a leader last responded. */
+    uint64_t transfer_ms; /* When the leader last announced a transfer, or 0. */
+    uint64_t served_ms;   /* When a leader last responded. */
     /* True if the node has had no usable leader for too long, so that all clients are
      * closed (invariant W4 in gateway.h). */
     bool is_unavailable;
@@ -177,6 +181,13 @@ void gateway_save_replies_cb(void *ctx,
 /* Discards the replies that the gateway has saved from the log entries up to
  * `index`. */
 void gateway_forget_replies(struct gateway *g, uint64_t index);
+
+/* Raises the failure_score of the requests that the leader had, unless it has transferred its
+ * leadership. Call it when a leader epoch has ended, before closing that epoch's channel. */
+void gateway_score_requests(struct gateway *g);
+/* Disconnects the clients that have a request which must not be retried (invariant W5 in gateway.h). */
+void gateway_abandon_requests(struct gateway *g);
+
 /* Moves the clients to a new leader. Passes them the replies that the previous leader
  * stored in the log, asks the new leader to restore them, and retries the requests that
  * still have no reply. Call it when a new leader epoch has begun, after opening the

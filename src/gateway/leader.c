@@ -105,6 +105,15 @@ gateway_leader_begin(struct gateway_leader *h,
         expect(h, &log->peers[i], now_ms);
 }
 
+void
+gateway_leader_announce_transfer(struct gateway_leader *h)
+{
+    gateway_expect_transfer(h->options.own);
+    EACH_PEER (s, h)
+        if (s->is_up)
+            send_bare(h, s->peer, (struct gateway_header){.type = GATEWAY_TRANSFER});
+}
+
 static void
 close_channel(struct gateway_peer *s)
 {
@@ -237,7 +246,7 @@ receive_usage(struct gateway_leader *h, struct slice payload)
         uint64_t sent = read_varint(&r);
         uint64_t received = read_varint(&r);
         if (!r.bad)
-            broker_add_usage(h->options.broker, (uint32_t)queue, sent, received);
+            broker_add_usage(h->options.broker, queue, sent, received);
     }
     return r.bad ? ST_INVALID : ST_OK;
 }

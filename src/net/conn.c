@@ -120,7 +120,7 @@ init_stream(struct conn *c)
         .due_ms = UINT64_MAX,
         .ops = conn_stream_ops(),
         .tick = &w->tick,
-        .number = ++w->next_conn,
+        .number = worker_next_conn_id(w),
         .active_ms = worker_now_ms(w),
         .out = {.spare = &w->spare},
     };

@@ -186,7 +186,7 @@ join(struct conn *c, struct cached_queue *q)
 }
 
 static enum status
-find_queue(struct stream *s, struct slice name, uint32_t *ret_number)
+find_queue(struct stream *s, struct slice name, uint64_t *ret_number)
 {
     struct conn *c = CONTAINER_OF(s, struct conn, stream);
     struct cached_queue *q = queue_cache_find(&c->worker->shared->queue_cache, name);

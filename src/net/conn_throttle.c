@@ -36,7 +36,8 @@ static bool
 is_rate_error(unsigned code)
 {
     return code == FAILURE_QUOTA_PUBLISH_RATE ||
-           code == FAILURE_QUOTA_PUBLISH_BYTES_RATE || code == FAILURE_FILTER_RATE;
+           code == FAILURE_QUOTA_PUBLISH_BYTES_RATE || code == FAILURE_FILTER_RATE ||
+           code == FAILURE_CHANGE_RATE;
 }
 
 /* Returns how many publishes of a completed request were rejected because of a rate

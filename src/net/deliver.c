@@ -318,3 +318,14 @@ deliver_rpcs(struct worker *w, struct mail *mail)
             conn_evict(w, w->budget.pending_output_max);
     }
 }
+
+uint64_t
+worker_next_conn_id(struct worker *w)
+{
+    const uint64_t mask = (UINT64_C(1) << WORKER_SHIFT) - 1;
+    do /* bound: the thread's open connections */
+        w->next_conn = (w->next_conn & ~mask) + (w->next_conn & mask) % mask + 1;
+    while (map_find(&w->by_number, map_hash_u64(w->next_conn), &w->next_conn,
+                    matches) != NULL);
+    return w->next_conn;
+}

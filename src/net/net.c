@@ -204,7 +204,7 @@ net_set_queue(struct net *n, const struct net_queue *queue)
 }
 
 void
-net_remove_queue(struct net *n, uint32_t number)
+net_remove_queue(struct net *n, uint64_t number)
 {
     queue_cache_remove(&n->shared.queue_cache, number);
 }
@@ -296,7 +296,7 @@ net_get_counts(const struct net *n, struct net_counts *ret_counts)
 
 enum status
 net_get_traffic(struct net *n,
-                uint32_t queue,
+                uint64_t queue,
                 uint64_t *ret_sent,
                 uint64_t *ret_received)
 {

@@ -18,7 +18,7 @@ struct net;
 
 /* The queue settings that the network threads need. */
 struct net_queue {
-    uint32_t number;
+    uint64_t number;
     char name[STORED_NAME_BYTES + 1];
     uint32_t max_message_bytes;  /* The setting max-ws-msg-len. */
     uint32_t login_timeout_secs; /* The setting no-reply-timeout-secs. */
@@ -98,7 +98,7 @@ uint16_t net_port(const struct net *n, size_t index);
 void net_set_queue(struct net *n, const struct net_queue *queue);
 
 /* Removes a queue from the queue cache. Open connections retain its last limits. */
-void net_remove_queue(struct net *n, uint32_t number);
+void net_remove_queue(struct net *n, uint64_t number);
 /* Sets whether the node can reach a leader, which is false after net_open(). While it is
  * false, new connections wait for up to LIMIT_LEADER_WAIT_MS and are then closed. Open
  * connections are not affected. */
@@ -157,7 +157,7 @@ void net_get_counts(const struct net *n, struct net_counts *ret_counts);
  * queue was added to the cache. Used for usage statistics. Returns ST_NOTFOUND if the
  * queue is unknown. */
 enum status net_get_traffic(struct net *n,
-                            uint32_t queue,
+                            uint64_t queue,
                             uint64_t *ret_sent,
                             uint64_t *ret_received) MUST_USE;
 

@@ -51,13 +51,13 @@ name_matches(const void *key, const struct map_node *node)
 static bool
 number_matches(const void *key, const struct map_node *node)
 {
-    const uint32_t *number = key;
+    const uint64_t *number = key;
     return CONTAINER_OF(node, const struct cached_queue, in_by_number)->number ==
            *number;
 }
 
 static struct cached_queue *
-by_number(const struct queue_cache *d, uint32_t number)
+by_number(const struct queue_cache *d, uint64_t number)
 {
     struct map_node *node =
         map_find(&d->by_number, map_hash_u64(number), &number, number_matches);
@@ -117,7 +117,7 @@ queue_cache_set(struct queue_cache *d, const struct net_queue *queue)
 }
 
 void
-queue_cache_remove(struct queue_cache *d, uint32_t number)
+queue_cache_remove(struct queue_cache *d, uint64_t number)
 {
     (void)pthread_mutex_lock(&d->lock);
     struct cached_queue *q = by_number(d, number);
@@ -159,7 +159,7 @@ queue_cache_find(struct queue_cache *d, struct slice name)
 }
 
 struct cached_queue *
-queue_cache_find_number(struct queue_cache *d, uint32_t number)
+queue_cache_find_number(struct queue_cache *d, uint64_t number)
 {
     (void)pthread_mutex_lock(&d->lock);
     struct cached_queue *q = get(by_number(d, number));

@@ -17,7 +17,7 @@ struct cached_queue {
     struct map_node in_by_name;
     struct map_node in_by_number;
     _Atomic uint32_t refs;
-    uint32_t number;
+    uint64_t number;
     char name[STORED_NAME_BYTES + 1];
     char owner[LIMIT_ACCESS_ID_BYTES + 1]; /* See net_queue.owner. */
     _Atomic uint32_t max_message_bytes;
@@ -56,12 +56,12 @@ bool queue_cache_set(struct queue_cache *d, const struct net_queue *queue);
 
 /* Removes a queue if it is cached. Outstanding references remain valid. Core thread
  * only. */
-void queue_cache_remove(struct queue_cache *d, uint32_t number);
+void queue_cache_remove(struct queue_cache *d, uint64_t number);
 /* Returns a new reference to the queue or topic with this stored name. If there is none, returns the topic with this plain name, or NULL. Any thread. */
 struct cached_queue *queue_cache_find(struct queue_cache *d, struct slice name);
 
 /* Returns a new reference to the queue with this id, or NULL. Any thread. */
-struct cached_queue *queue_cache_find_number(struct queue_cache *d, uint32_t number);
+struct cached_queue *queue_cache_find_number(struct queue_cache *d, uint64_t number);
 void queue_cache_put(struct cached_queue *q); /* Releases a reference. Accepts NULL. */
 
 /* Reads a limit with relaxed memory order. */

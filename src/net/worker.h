@@ -143,4 +143,8 @@ void worker_publish_counts(struct worker *w);
  * it from admission control and frees it. Accepts NULL. */
 void arrival_free(struct arrival *a);
 
+/* Returns the id for a new connection. The ids wrap around within the thread's range, and skip
+ * those of open connections. */
+uint64_t worker_next_conn_id(struct worker *w);
+
 #endif

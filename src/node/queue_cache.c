@@ -10,7 +10,7 @@
 #define TRAFFIC_MS 1000
 
 struct queue_cache_row {
-    uint32_t number;
+    uint64_t number;
     uint64_t sent; /* The byte totals that were already reported to the broker. */
     uint64_t received;
 };

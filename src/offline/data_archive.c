@@ -72,7 +72,7 @@ data_check_archives(const char *dir,
     const struct store_files files = store_dir(dir, STORE_ARCHIVE);
     struct disk_finding rest = {.kind = DISK_FILE_ARCHIVE, .file = "archive"};
     struct store_listing listing;
-    uint32_t begun_topic = 0; /* The topic of the last segment that was present. */
+    uint64_t begun_topic = 0; /* The topic of the last segment that was present. */
     uint32_t complete = 0, absent = 0, damaged = 0;
     if (snapshot_index == 0 || !store_dir_exists(dir, STORE_ARCHIVE))
         return 0;

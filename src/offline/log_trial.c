@@ -138,7 +138,7 @@ describe(const struct state *s,
     struct reader r = reader_of(bytes);
     enum record_type type = (enum record_type)read_u8(&r);
     (void)read_u32(&r);
-    uint32_t number = read_u32(&r);
+    uint64_t number = queue_number_read(&r);
     const struct queue *q = state_queue(s, number);
     f->type = record_type_name(type);
     f->size_bytes = (uint32_t)bytes.size;
@@ -147,7 +147,7 @@ describe(const struct state *s,
     else if (q != NULL)
         copy_printable(slice_from_text(q->name), f->queue);
     else if (number != 0)
-        (void)snprintf(f->queue, sizeof f->queue, "#%" PRIu32, number);
+        (void)snprintf(f->queue, sizeof f->queue, "#%" PRIu64, number);
     if (type == RECORD_ACCESS_SET || type == RECORD_ACCESS_DELETE) {
         uint8_t size = read_u8(&r);
         copy_printable(read_slice(&r, size), f->id);

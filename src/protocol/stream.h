@@ -49,7 +49,7 @@ struct stream_ops {
      * found determines the connection's limits and is charged for its traffic. */
     enum status (*find_queue)(struct stream *s,
                               struct slice name,
-                              uint32_t *ret_number);
+                              uint64_t *ret_number);
     /* Sends a login request to the broker and takes ownership of the request. Returns
      * the struct that represents the new client of the broker and counts the deliveries
      * sent to it. Returns NULL if out of memory. */

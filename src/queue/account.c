@@ -15,11 +15,14 @@
 
 /* The account ids of access keys are odd and those of queues are even, so the two kinds
  * never collide. */
+/* Every publish record contains an account id, and this size needs 6 bytes there. */
+#define KEY_ACCOUNT_MASK ((UINT64_C(1) << 42) - 1)
+
 uint64_t
 account_id_of_key(struct slice key_id)
 {
     uint64_t hash = digest_mix_bytes(DIGEST_SEED, key_id);
-    return ((hash ^ hash >> 22) & ACCOUNT_ID_MAX) | 1;
+    return ((hash ^ hash >> 22) & KEY_ACCOUNT_MASK) | 1;
 }
 
 /* --- Accounts --- */
@@ -251,6 +254,9 @@ recount_queue(struct accounts *all, const struct queue *q)
                       ACCOUNT_BACKLOG, 1);
     if (q->topic == NULL)
         return;
+    account_add(all, q->tenant->account, ACCOUNT_SEGMENTS,
+                (uint64_t)(q->topic->count - q->topic->first) *
+                    ARCHIVE_SEGMENT_COST_BYTES);
     for (uint32_t i = q->topic->first; i < q->topic->count; i++)
         charges_apply(all, q->topic->segments[i].charges, ACCOUNT_ARCHIVE, 1);
     for (uint32_t i = 0; i < q->topic->subscription_count; i++) {

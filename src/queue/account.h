@@ -22,7 +22,7 @@
 #include "base/map.h"
 #include "base/minmax.h"
 
-#define ACCOUNT_ID_MAX      ((UINT64_C(1) << 42) - 1)
+#define ACCOUNT_ID_MAX      ((UINT64_C(1) << 49) - 1)
 #define ACCOUNT_CACHE_SLOTS 64
 
 struct state;
@@ -48,7 +48,7 @@ enum account_counter {
     /* The bytes by which the histories of the resident messages can still grow. */
     ACCOUNT_HEADROOM,
     ACCOUNT_QUEUES,   /* The tenant's queues and topics without their contents. */
-    ACCOUNT_SEGMENTS, /* The manifest entries for the backlogs of the tenant's queues. */
+    ACCOUNT_SEGMENTS, /* The manifest entries of the tenant's backlogs and archives. */
     ACCOUNT_SESSIONS, /* The saved sessions of the tenant's queues. */
     /* The remaining counters belong to the broker, and are 0 on a follower. */
     ACCOUNT_SELECTORS,
@@ -60,9 +60,10 @@ enum account_counter {
 #define ACCOUNT_REPLICATED_COUNTERS ACCOUNT_SELECTORS
 
 /* The memory that is charged for each object, including the leader's state for it. */
-#define QUEUE_COST_BYTES   (12u << 10)
-#define SEGMENT_COST_BYTES 768u
-#define SESSION_COST_BYTES 768u
+#define QUEUE_COST_BYTES           (12u << 10)
+#define SEGMENT_COST_BYTES         768u
+#define ARCHIVE_SEGMENT_COST_BYTES 256u
+#define SESSION_COST_BYTES         768u
 
 struct account {
     uint64_t id;
@@ -97,9 +98,9 @@ uint64_t account_id_of_key(struct slice key_id);
 
 /* Returns the account id for the passwords of a queue that has no owner. */
 static inline uint64_t
-account_id_of_queue(uint32_t number)
+account_id_of_queue(uint64_t number)
 {
-    return (uint64_t)number << 1;
+    return number << 1;
 }
 
 /* Initializes an empty set of accounts. */

@@ -22,7 +22,7 @@
 
 struct queue *
 queue_create(struct state *s,
-             uint32_t number,
+             uint64_t number,
              const struct record_queue_create *create,
              uint64_t now_ms)
 {

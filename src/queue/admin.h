@@ -9,7 +9,7 @@
 /* Creates a queue and returns it. The name must be unused, and number must be at least
  * s->next_queue. */
 struct queue *queue_create(struct state *s,
-                           uint32_t number,
+                           uint64_t number,
                            const struct record_queue_create *create,
                            uint64_t now_ms);
 /* Deletes a queue. Its durability-0 messages are freed immediately, so a rollback

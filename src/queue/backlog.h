@@ -105,7 +105,7 @@ struct backlog_segment {
      * hold a reference. */
     uint32_t refs;
     struct backlog_leader_fields leader;
-    uint32_t queue; /* The queue number. */
+    uint64_t queue; /* The queue number. */
     uint64_t id;
     struct backlog_stream stream;
     /* The next three fields describe the whole file, including messages that have left. */
@@ -147,7 +147,7 @@ struct backlog_segment {
 /* A committed change of a segment, which the node must apply to its file
  * (state.backlog_cb). */
 struct backlog_change {
-    uint32_t queue;
+    uint64_t queue;
     uint64_t segment;
     /* The bytes to write at `offset`, or NULL if the file must be deleted. The reference is
      * borrowed for the duration of the callback. */

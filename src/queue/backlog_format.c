@@ -123,7 +123,7 @@ record_page_in_get(struct reader *r, struct record_page_in *ret_page)
 }
 
 bool
-record_page_in_is_valid(uint32_t queue, const struct record_page_in *page)
+record_page_in_is_valid(uint64_t queue, const struct record_page_in *page)
 {
     struct stored_message stored;
     uint64_t min_number = 0;
@@ -195,7 +195,7 @@ backlog_segment_is_valid(const struct backlog_segment *g)
 void
 snapshot_backlog_put(struct bytes *out, const struct backlog_segment *g)
 {
-    bytes_put_u32(out, g->queue);
+    queue_number_put(out, g->queue);
     bytes_put_u64(out, g->id);
     bytes_put_u32(out, g->size_bytes);
     bytes_put_u32(out, g->crc);
@@ -233,7 +233,7 @@ snapshot_backlog_get_fields(struct reader *r, struct backlog_segment *ret_segmen
 {
     struct backlog_segment *g = ret_segment;
     *g = (struct backlog_segment){.refs = 1};
-    g->queue = read_u32(r);
+    g->queue = queue_number_read(r);
     g->id = read_u64(r);
     g->size_bytes = read_u32(r);
     g->crc = read_u32(r);

@@ -75,7 +75,7 @@ void record_page_in_get(struct reader *r, struct record_page_in *ret_page);
 
 /* Returns true if a PAGE_IN record for the queue with this number is within its ranges, and
  * its stored messages are valid and in file order. Does not verify their bodies. */
-bool record_page_in_is_valid(uint32_t queue, const struct record_page_in *page);
+bool record_page_in_is_valid(uint64_t queue, const struct record_page_in *page);
 
 /* Returns true if a manifest entry is within its ranges and agrees with itself. */
 bool backlog_segment_is_valid(const struct backlog_segment *g);

@@ -244,7 +244,7 @@ digest_dedup(const struct queue *q, const struct dedup *d)
 void
 snapshot_dedup_put(struct bytes *out, const struct queue *q, const struct dedup *d)
 {
-    bytes_put_u32(out, q->number);
+    queue_number_put(out, q->number);
     bytes_put(out, d->id.b, UUID_SIZE);
     bytes_put_u64(out, d->received_ms);
     bytes_put_u64(out, d->account);
@@ -255,7 +255,7 @@ enum status
 snapshot_dedup_get(struct state *s, struct reader *r, uint64_t *digest)
 {
     struct uuid id;
-    struct queue *q = state_queue(s, read_u32(r));
+    struct queue *q = state_queue(s, queue_number_read(r));
     read_copy(r, id.b, UUID_SIZE);
     uint64_t received_ms = read_u64(r);
     uint64_t account = read_u64(r);

@@ -117,7 +117,7 @@ digest_frame(const struct state *s)
     uint64_t h = digest_mix(DIGEST_SEED, s->timestamp_ms);
     h = digest_mix(h, s->epoch_leader);
     h = digest_mix(h, s->epoch_floor_ms);
-    h = digest_mix(h, (uint64_t)s->next_queue << 32 | s->queue_count);
+    h = digest_mix(h, (s->next_queue << 32 | s->next_queue >> 32) ^ s->queue_count);
     h = digest_mix(h, s->format_version);
     if (s->next_key != KEY_FIRST)
         h = digest_mix(h, s->next_key);

@@ -117,8 +117,8 @@ struct record_event {
     uint8_t via;
     struct slice actor;
     /* The queue id, or 0 for an event about an access key or the cluster. */
-    uint32_t queue;
-    uint32_t topic; /* The topic id if the queue is a subscription, otherwise 0. */
+    uint64_t queue;
+    uint64_t topic; /* The topic id if the queue is a subscription, otherwise 0. */
     struct slice
         name; /* The stored name of the queue or topic, or the id of the access key. */
     struct slice topic_name;

@@ -395,8 +395,8 @@ void
 events_encode(struct bytes *out, const struct record_event *fields)
 {
     bytes_put_u64(out, fields->at_ms);
-    bytes_put_u32(out, fields->queue);
-    bytes_put_u32(out, fields->topic);
+    queue_number_put(out, fields->queue);
+    queue_number_put(out, fields->topic);
     bytes_put_u8(out, fields->action);
     bytes_put_u8(out, fields->actor_kind);
     bytes_put_u8(out, fields->via);
@@ -410,8 +410,8 @@ void
 events_decode(struct reader *r, struct record_event *ret_fields)
 {
     ret_fields->at_ms = read_u64(r);
-    ret_fields->queue = read_u32(r);
-    ret_fields->topic = read_u32(r);
+    ret_fields->queue = queue_number_read(r);
+    ret_fields->topic = queue_number_read(r);
     ret_fields->action = read_u8(r);
     ret_fields->actor_kind = read_u8(r);
     ret_fields->via = read_u8(r);

@@ -33,6 +33,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/model.h \
 	src/queue/move.c src/queue/move.h \
 	src/queue/ops.h \
+	src/queue/number.h \
 	src/queue/pool.c \
 	src/queue/producer.c src/queue/producer.h \
 	src/queue/quota_fields.h \

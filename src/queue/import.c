@@ -319,7 +319,7 @@ import_record_put(struct bytes *out, const struct record *record)
         put_position(out, &record->position);
     } else {
         bytes_put_u64(out, record->import.order);
-        bytes_put_u32(out, record->import.source_queue);
+        queue_number_put(out, record->import.source_queue);
         bytes_put_u64(out, record->import.segment);
         bytes_put_slice(out, record->import.stored);
     }
@@ -334,7 +334,7 @@ import_record_get(struct reader *r, struct record *record)
         get_position(r, &record->position);
     } else {
         record->import.order = read_u64(r);
-        record->import.source_queue = read_u32(r);
+        record->import.source_queue = queue_number_read(r);
         record->import.segment = read_u64(r);
         record->import.stored = read_slice(r, reader_left(r));
     }

@@ -16,7 +16,7 @@
 #define IMPORT_FRAME_MAX_BYTES    (29u << 18)
 /* The queue number that an import stores for a reference to a queue that does not exist
  * in the target cluster. No real queue has this number. */
-#define IMPORT_MISSING_QUEUE      UINT32_MAX
+#define IMPORT_MISSING_QUEUE      QUEUE_NUMBER_LIMIT
 
 enum import_frame_type {
     IMPORT_HEADER = 1,

@@ -192,10 +192,23 @@ ids_of(struct queue *q, enum message_state state)
     return state == MESSAGE_DEAD ? &q->dead : &q->messages;
 }
 
+/* With at most this many queues, an index of ids does not shrink, so that a queue can fill and drain
+ * without rehashing. */
+#define FEW_QUEUES 8
+
+static void
+remove_id(struct queue *q, struct message *m)
+{
+    if (q->accounts->sum.bytes[ACCOUNT_QUEUES] <= FEW_QUEUES * QUEUE_COST_BYTES)
+        map_unlink(&q->by_id, &m->in_by_id);
+    else
+        map_remove(&q->by_id, &m->in_by_id);
+}
+
 static void
 leave_queue(struct queue *q, struct message *m)
 {
-    map_remove(&q->by_id, &m->in_by_id);
+    remove_id(q, m);
     uncount_message(q, m);
 }
 
@@ -378,18 +391,16 @@ compare_sessions(const struct tree_node *a, const struct tree_node *b)
                        CONTAINER_OF(b, struct session, in_session_order)->number);
 }
 
-static uint64_t
-dead_source_key(const struct tree_node *node)
-{
-    const struct queue *q = CONTAINER_OF(node, struct queue, in_dead_sources);
-    return q->settings[SETTING_DEAD_LETTER_QUEUE] << 32 | q->number;
-}
-
 int
 queue_compare_dead_targets(const struct tree_node *a, const struct tree_node *b)
 {
-    return (dead_source_key(a) > dead_source_key(b)) -
-           (dead_source_key(a) < dead_source_key(b));
+    const struct queue *x = CONTAINER_OF(a, struct queue, in_dead_sources);
+    const struct queue *y = CONTAINER_OF(b, struct queue, in_dead_sources);
+    uint64_t x_target = x->settings[SETTING_DEAD_LETTER_QUEUE];
+    uint64_t y_target = y->settings[SETTING_DEAD_LETTER_QUEUE];
+    if (x_target != y_target)
+        return x_target > y_target ? 1 : -1;
+    return (x->number > y->number) - (x->number < y->number);
 }
 
 /* Updates s->dead_sources after q was added or removed, or got another dead-letter queue. */
@@ -410,7 +421,7 @@ queue_compare_names(const struct tree_node *a, const struct tree_node *b)
 }
 
 struct queue *
-queue_new(uint32_t number)
+queue_new(uint64_t number)
 {
     assert(number > 0);
     struct queue *q = mem_calloc(1, sizeof *q);

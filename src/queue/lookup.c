@@ -7,7 +7,7 @@ static bool
 has_number(const void *key, const struct map_node *node)
 {
     return CONTAINER_OF(node, struct queue, in_by_number)->number ==
-           *(const uint32_t *)key;
+           *(const uint64_t *)key;
 }
 
 static bool
@@ -48,7 +48,7 @@ compare_number(const void *key, const struct tree_node *node)
 }
 
 struct queue *
-state_queue(const struct state *s, uint32_t number)
+state_queue(const struct state *s, uint64_t number)
 {
     struct map_node *node =
         map_find(&s->by_number, map_hash_u64(number), &number, has_number);
@@ -81,7 +81,7 @@ state_queue_or_topic(const struct state *s, struct slice name)
 struct queue *
 queue_dead_target(const struct state *s, const struct queue *q)
 {
-    uint32_t number = (uint32_t)q->settings[SETTING_DEAD_LETTER_QUEUE];
+    uint64_t number = q->settings[SETTING_DEAD_LETTER_QUEUE];
     struct queue *target =
         number == 0 || number == q->number ? NULL : state_queue(s, number);
     return target == NULL || target->topic != NULL ? NULL : target;
@@ -97,7 +97,7 @@ queue_dead_letters(const struct state *s, const struct queue *q)
 static int
 compare_dead_target(const void *key, const struct tree_node *node)
 {
-    uint64_t a = *(const uint32_t *)key;
+    uint64_t a = *(const uint64_t *)key;
     uint64_t b = CONTAINER_OF(node, struct queue, in_dead_sources)
                      ->settings[SETTING_DEAD_LETTER_QUEUE];
     return (a > b) - (a < b);
@@ -110,7 +110,7 @@ queue_is_dead_target(const struct state *s, const struct queue *q)
 }
 
 struct queue *
-state_queue_resume(const struct state *s, uint32_t number)
+state_queue_resume(const struct state *s, uint64_t number)
 {
     struct queue *q = state_queue(s, number);
     if (q != NULL)

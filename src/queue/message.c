@@ -87,7 +87,8 @@ count_delivery(const struct message *m,
                struct message_position *position)
 {
     assert(m->state == MESSAGE_WAITING && "only a waiting message can be delivered");
-    position->deliveries++;
+    /* The count saturates, and several protocols report it plus 1 as a signed integer. */
+    position->deliveries += position->deliveries < INT32_MAX - 1;
     if (position->delivery.first_ms != 0)
         return;
     /* The log entry's timestamp (now_ms) can be slightly earlier than the time at which

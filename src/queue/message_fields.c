@@ -31,7 +31,7 @@
 #define PRODUCER_BYTES 24
 /* The size of a publish record from the message id to the CRC of the body. */
 #define FIXED_BYTES    48
-/* Offsets in a PUBLISH record, counted from its queue number. The count of optional
+/* Offsets in a PUBLISH record, counted from the last 4 bytes of its queue number. The count of optional
  * fields is at LATE_COUNT_AT, and the first optional field is at LATE_AT. */
 #define LATE_COUNT_AT  43
 #define LATE_AT        56
@@ -328,6 +328,8 @@ record_publish_get(struct reader *r,
 bool
 record_publish_find_location(struct slice fields, struct archive_location *ret_location)
 {
+    size_t extra_bytes = queue_number_extra_bytes(queue_number_of(fields));
+    fields = slice_of(fields.data + extra_bytes, fields.size - extra_bytes);
     if (fields.size < LATE_AT)
         return false;
     struct reader r = {.at = fields.data + LATE_AT, .end = slice_end(fields)};
@@ -352,7 +354,7 @@ snapshot_message_put(struct bytes *out, const struct message *m)
                                        .envelope = message_envelope(m)};
     size_t before = out->size;
     assert(f->durability > 0 && m->state != MESSAGE_NONE);
-    bytes_put_u32(out, m->queue->number);
+    queue_number_put(out, m->queue->number);
     bytes_put(out, m->id.b, UUID_SIZE);
     bytes_put_u8(out, (uint8_t)m->state);
     bytes_put_u8(out, m->state == MESSAGE_DEAD ? m->dead_reason : 0);
@@ -371,7 +373,8 @@ snapshot_message_put(struct bytes *out, const struct message *m)
     bytes_put_u8(out, f->key_size);
     bytes_put_u8(out, (uint8_t)(count_late(f) + count_blocks(&blocks)));
     bytes_put_u16(out, m->is_damaged);
-    assert(out->size - before == SNAPSHOT_MESSAGE_HEADER_BYTES);
+    assert(out->size - before ==
+           SNAPSHOT_MESSAGE_HEADER_BYTES + queue_number_extra_bytes(m->queue->number));
     put_late(out, f);
     put_blocks(out, &blocks);
 }
@@ -385,7 +388,7 @@ snapshot_message_get(struct reader *r,
     struct message_fields *f = &m->fields;
     struct late_blocks blocks;
     *f = message_fields_default();
-    ret_rest->queue = read_u32(r);
+    ret_rest->queue = queue_number_read(r);
     read_copy(r, m->id.b, UUID_SIZE);
     ret_rest->state = read_u8(r);
     ret_position->dead_reason = read_u8(r);
@@ -454,7 +457,7 @@ snapshot_delivery_put(struct bytes *out, const struct message *m)
 {
     bytes_put_u64(out, m->delivery.first_ms);
     bytes_put_u32(out, m->delivery.lease);
-    bytes_put_u32(out, m->delivery.source_queue);
+    queue_number_put(out, m->delivery.source_queue);
     bytes_put_u32(out, m->delivery.deliveries_before);
     if (m->delivery.renewed_secs != 0 || has_failure_details(&m->delivery))
         bytes_put_u32(out, m->delivery.renewed_secs);
@@ -473,7 +476,7 @@ snapshot_delivery_get(struct reader *r, struct message *m)
 {
     m->delivery.first_ms = read_u64(r);
     m->delivery.lease = read_u32(r);
-    m->delivery.source_queue = read_u32(r);
+    m->delivery.source_queue = queue_number_read(r);
     m->delivery.deliveries_before = read_u32(r);
     if (reader_left(r) > 0)
         m->delivery.renewed_secs = read_u32(r);
@@ -509,7 +512,7 @@ digest_message(const struct message *m)
 {
     const struct message_fields *f = &m->fields;
     uint64_t small = (uint64_t)m->state | (uint64_t)f->type << 8 |
-                     (uint64_t)f->durability << 16 | (uint64_t)m->queue->number << 32;
+                     (uint64_t)f->durability << 16 | m->queue->number << 32;
     uint64_t h = digest_mix_id(digest_mix(DIGEST_SEED, small), &m->id);
     h = digest_mix(h, m->order);
     h = digest_mix(h, m->ready_ms);
@@ -531,7 +534,7 @@ digest_message(const struct message *m)
     if (message_was_delivered(m)) {
         h = digest_mix(digest_mix(h, m->delivery.first_ms),
                        m->delivery.deliveries_before);
-        h = digest_mix(h, (uint64_t)m->delivery.lease << 32 | m->delivery.source_queue);
+        h = digest_mix(h, (uint64_t)m->delivery.lease << 32 ^ m->delivery.source_queue);
         if (m->delivery.renewed_secs != 0)
             h = digest_mix(h, m->delivery.renewed_secs);
         if (has_failure_details(&m->delivery))

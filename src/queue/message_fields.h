@@ -181,7 +181,7 @@ bool record_publish_find_location(struct slice fields,
 void snapshot_message_put(struct bytes *out, const struct message *m);
 
 struct snapshot_message {
-    uint32_t queue;
+    uint64_t queue;
     /* The number of the session that the message is delivered to, or 0. */
     uint64_t consumer;
     uint8_t state;

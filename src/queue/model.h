@@ -39,7 +39,7 @@ struct delivery_info {
      * the receipt handle with which an SQS or SMQ consumer identifies the delivery. */
     uint32_t lease;
     /* The number of the queue that dead-lettered the message, or 0. */
-    uint32_t source_queue;
+    uint64_t source_queue;
     /* The message's delivery count at the time when it was dead-lettered out of
      * source_queue. */
     uint32_t deliveries_before;
@@ -253,7 +253,7 @@ struct queue {
     struct map_node in_by_number;
     struct tree_node in_names;
     struct tree_node in_dead_sources;
-    uint32_t number; /* The queue id, which is above 0 and never reused. */
+    uint64_t number; /* The queue id, which is above 0 and never reused. */
     /* The reference count. The state, the undo log and a snapshot in progress can each
      * hold a reference. */
     uint32_t pins;

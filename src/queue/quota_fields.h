@@ -20,10 +20,10 @@
 #define KEY_ANONYMOUS 1 /* An AMQP client on a listener without authentication. */
 #define KEY_FIRST     2
 
-/* A flag in a tenant number (login_token.tenant). If it is set, the lower 32 bits are
+/* A flag in a tenant number (login_token.tenant). If it is set, the lower 48 bits are
  * the number of a queue that has no owner. Otherwise they are the number of an access
  * key. */
-#define TENANT_OF_QUEUE (UINT64_C(1) << 32)
+#define TENANT_OF_QUEUE (UINT64_C(1) << 48)
 
 /* The quotas, as X(constant, name, is_bytes, is_rate, help). Records and error codes use a
  * quota's position in this table, so add new quotas only at the end. */

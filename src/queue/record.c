@@ -379,7 +379,7 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         task_daily_encode(out, &record->daily_tasks);
         break;
     case RECORD_FEED:
-        bytes_put_u32(out, record->feed.topic);
+        queue_number_put(out, record->feed.topic);
         bytes_put(out, record->feed.task.b, UUID_SIZE);
         cursor_encode(out, record->feed.cursor);
         bytes_put_u64(out, record->feed.order);
@@ -444,9 +444,9 @@ put_record(struct bytes *out, const struct record *record)
 {
     size_t record_at = out->size;
     size_t fields_at = record_at + RECORD_HEADER_BYTES;
-    uint8_t *header = bytes_extend(out, RECORD_HEADER_BYTES + sizeof record->queue);
+    uint8_t *header = bytes_extend(out, RECORD_HEADER_BYTES + sizeof(uint32_t));
     header[0] = (uint8_t)record->type;
-    put_u32(header + RECORD_HEADER_BYTES, record->queue);
+    queue_number_put_at(out, header + RECORD_HEADER_BYTES, record->queue);
     put_fields(out, fields_at, record);
     put_u32(out->data + record_at + 1, (uint32_t)(out->size - fields_at));
 }
@@ -685,7 +685,7 @@ topic_read_message(struct slice *bytes, struct record_publish *ret_publish)
     if (r.bad)
         return ST_AGAIN;
     struct reader in = reader_of(fields);
-    if (read_u32(&in) == 0 ||
+    if (queue_number_read(&in) == 0 ||
         record_publish_get(&in, fields.data, ret_publish) != ST_OK ||
         !reader_done(&in) || !record_publish_is_valid(ret_publish) ||
         !ret_publish->location.is_archived)
@@ -697,7 +697,7 @@ topic_read_message(struct slice *bytes, struct record_publish *ret_publish)
 static void
 get_feed(struct reader *r, struct record_feed *feed)
 {
-    feed->topic = read_u32(r);
+    feed->topic = queue_number_read(r);
     read_id(r, &feed->task);
     feed->cursor = cursor_decode(r);
     feed->order = read_u64(r);
@@ -896,7 +896,7 @@ entry_next(struct entry_reader *r, struct record *ret_record)
         return pass_skipped(r, type, ret_record);
     struct reader in = reader_of(fields);
     ret_record->type = (enum record_type)type;
-    ret_record->queue = read_u32(&in);
+    ret_record->queue = queue_number_read(&in);
     if (in.bad)
         return ST_CORRUPT;
     enum status status = get_fields(&in, fields.data, ret_record);

@@ -22,6 +22,7 @@
 #ifndef HF_QUEUE_RECORD_H
 #define HF_QUEUE_RECORD_H
 
+#include "queue/number.h"
 #include "queue/record_fields.h"
 
 #define RECORD_VERSION      1
@@ -33,7 +34,7 @@
 
 struct record {
     enum record_type type;
-    uint32_t queue; /* The queue number, or 0 if record_has_queue() is false. */
+    uint64_t queue; /* The queue number, or 0 if record_has_queue() is false. */
     union {
         uint64_t leader;         /* For EPOCH, the leader's node id. */
         uint32_t format_version; /* For FORMAT_VERSION. */

@@ -301,7 +301,7 @@ fields_are_valid(const struct record *record)
     case RECORD_ACCESS_DELETE:
         return record_is_access_id(record->access.id);
     case RECORD_QUEUE_CREATE: /* The queue id plus 1 must fit in state.next_queue. */
-        return record->queue != UINT32_MAX && create_is_valid(&record->create);
+        return record->queue < QUEUE_NUMBER_LIMIT && create_is_valid(&record->create);
     case RECORD_LOGIN_SET:
         return login_is_valid(&record->login);
     case RECORD_METADATA_SET:

@@ -127,7 +127,7 @@ struct record_import {
     /* The message's position in the delivery order, and the number of the queue that
      * dead-lettered it. Both override the values that are encoded in `stored`. */
     uint64_t order;
-    uint32_t source_queue;
+    uint64_t source_queue;
     /* The backlog segment id that is needed to verify the checksum in `stored`. */
     uint64_t segment;
     struct slice stored; /* One stored message (queue/stored_message.h). */
@@ -374,7 +374,7 @@ struct queue_task {
      * cursor.position is the offset reached in the import stream (queue/import.h), and
      * cursor.sequence is a hash that identifies that stream. */
     struct cursor cursor;
-    uint32_t topic; /* For a replay, the queue number of the topic. Otherwise 0. */
+    uint64_t topic; /* For a replay, the queue number of the topic. Otherwise 0. */
     /* `reasons` and `key` select messages by dead-letter reason and message key, as in
      * struct record_bulk. */
     uint8_t reasons;
@@ -389,7 +389,7 @@ struct queue_task {
     uint8_t text[LIMIT_REASON_BYTES];
     /* For TASK_MOVE, the target queue's number. If it is 0, each message moves back to
      * the queue that dead-lettered it. */
-    uint32_t target;
+    uint64_t target;
     /* The target's name for display, even after the queue is deleted. */
     char target_name[LIMIT_QUEUE_NAME_BYTES + 1];
 };

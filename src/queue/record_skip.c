@@ -44,7 +44,8 @@ is_placeholder(struct slice record)
     struct record_publish publish;
     struct reader r = reader_of(record);
     /* Skip the record header and the queue number, which precede the message id. */
-    (void)read_slice(&r, RECORD_HEADER_BYTES + sizeof(uint32_t));
+    (void)read_slice(&r, RECORD_HEADER_BYTES);
+    (void)queue_number_read(&r);
     read_copy(&r, publish.id.b, UUID_SIZE);
     return record.data[0] == RECORD_PUBLISH && !r.bad && topic_is_placeholder(&publish);
 }
@@ -128,7 +129,7 @@ follows_gap(const struct topic *t, struct slice fields)
 {
     struct record_publish publish;
     struct reader r = reader_of(fields);
-    (void)read_u32(&r);
+    (void)queue_number_read(&r);
     return record_publish_get(&r, fields.data, &publish) == ST_OK &&
            publish.location.is_archived &&
            publish.location.segment + publish.location.offset > t->end.position &&
@@ -145,7 +146,7 @@ placeholder_location(const struct queue *q, struct slice fields, uint64_t timest
 {
     struct archive_location next = topic_next_location(q, timestamp_ms);
     struct archive_location own;
-    if (!next.is_archived || !record_publish_find_location(fields, &own) ||
+    if (!record_publish_find_location(fields, &own) ||
         own.segment + own.offset != q->topic->end.position)
         return next;
     const struct archive_segment *last =
@@ -192,7 +193,7 @@ entry_put_placeholder(struct blob *entry,
     if (record.data[0] != (RECORD_SKIPPED | RECORD_PUBLISH) ||
         fields.size < sizeof(uint32_t))
         return;
-    const struct queue *q = state_queue(s, get_u32(fields.data));
+    const struct queue *q = state_queue(s, queue_number_of(fields));
     if (q == NULL || q->topic == NULL || follows_gap(q->topic, fields))
         return;
     struct archive_location location = placeholder_location(q, fields, timestamp_ms);

@@ -8,6 +8,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "queue/number.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -93,7 +94,7 @@ static const struct setting_info table[SETTING_COUNT] = {
         "Whether a message that a consumer rejects is dead-lettered or discarded. "
         "AMQP consumers on a plain address always dead-letter it."},
     [SETTING_DEAD_LETTER_QUEUE] = {"dead-letter-queue", false,
-        GUARD_TARGET, 0, UINT32_MAX, 0, 0,
+        GUARD_TARGET, 0, QUEUE_NUMBER_LIMIT, 0, 0,
         "The queue that receives the dead letters as ordinary messages. Without one, "
         "dead letters stay in their own queue."},
     [SETTING_RETRY_DELAY_SECS] = {"retry-delay-secs", false,

@@ -27,7 +27,7 @@ struct shared_body {
     /* Identifies the one copy of the topic message whose frame contains the blob in the last
      * snapshot. The other copies in that snapshot refer to this queue number and id instead of
      * repeating the data. */
-    uint32_t snapshot_queue;
+    uint64_t snapshot_queue;
     struct uuid snapshot_id;
 };
 

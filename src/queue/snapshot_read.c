@@ -108,7 +108,7 @@ static const struct message *
 read_first_copy(const struct state *s, struct reader *r, uint8_t *ret_form)
 {
     struct uuid id;
-    const struct queue *q = state_queue(s, read_u32(r));
+    const struct queue *q = state_queue(s, queue_number_read(r));
     read_copy(r, id.b, UUID_SIZE);
     *ret_form = read_u8(r);
     return q == NULL || r->bad ? NULL : queue_message(q, &id);
@@ -218,7 +218,7 @@ load_header(struct snapshot_loader *l, struct slice unit)
     struct reader r = reader_of(unit);
     struct slice magic = read_slice(&r, SNAPSHOT_MAGIC_BYTES);
     uint16_t version = read_u16(&r);
-    uint16_t reserved = read_u16(&r);
+    uint64_t next_queue_high = read_u16(&r);
     if (r.bad || memcmp(magic.data, SNAPSHOT_MAGIC, SNAPSHOT_MAGIC_BYTES) != 0)
         return ST_CORRUPT;
     if (version < FORMAT_VERSION_FIRST)
@@ -228,12 +228,12 @@ load_header(struct snapshot_loader *l, struct slice unit)
         return ST_VERSION;
     }
     s->format_version = version;
-    s->next_queue = read_u32(&r);
+    s->next_queue = next_queue_high << 32 | read_u32(&r);
     s->applied = read_u64(&r);
     s->timestamp_ms = read_u64(&r);
     s->epoch_leader = read_u64(&r);
     s->epoch_floor_ms = read_u64(&r);
-    if (!reader_done(&r) || reserved != 0 || s->next_queue == 0 ||
+    if (!reader_done(&r) || s->next_queue == 0 ||
         s->timestamp_ms >= RECORD_TIME_LIMIT || s->epoch_floor_ms > s->timestamp_ms)
         return ST_CORRUPT;
     l->has_header = true;
@@ -301,8 +301,8 @@ static enum status
 load_queue(struct snapshot_loader *l, struct reader *r)
 {
     struct state *s = l->state;
-    uint32_t number = read_u32(r);
-    uint32_t last = l->queue == NULL ? 0 : l->queue->number;
+    uint64_t number = queue_number_read(r);
+    uint64_t last = l->queue == NULL ? 0 : l->queue->number;
     if (r->bad || number <= last || number >= s->next_queue || l->counts.messages > 0 ||
         s->queue_count >= LIMIT_QUEUES)
         return ST_CORRUPT;
@@ -339,7 +339,7 @@ static enum status
 load_session(struct snapshot_loader *l, struct reader *r)
 {
     struct queue *q = l->queue;
-    uint32_t number = read_u32(r);
+    uint64_t number = queue_number_read(r);
     if (q == NULL || number != q->number || l->counts.messages > 0)
         return ST_CORRUPT;
     struct session *x = mem_calloc(1, sizeof *x);
@@ -370,7 +370,7 @@ static enum status
 load_history(struct snapshot_loader *l, struct reader *r)
 {
     struct queue *q = l->queue;
-    uint32_t number = read_u32(r);
+    uint64_t number = queue_number_read(r);
     uint8_t is_usage = read_u8(r);
     if (r->bad || q == NULL || number != q->number || is_usage > 1)
         return ST_CORRUPT;

@@ -134,7 +134,7 @@ write_complete_or_copy(struct snapshot *snapshot, const struct message *m)
         struct message bare = *m;
         bare.fields = message_fields_default();
         bare.fields.delay_secs = m->fields.delay_secs;
-        bytes_put_u32(&snapshot->scratch, share->snapshot_queue);
+        queue_number_put(&snapshot->scratch, share->snapshot_queue);
         bytes_put(&snapshot->scratch, share->snapshot_id.b, UUID_SIZE);
         bytes_put_u8(&snapshot->scratch, (uint8_t)m->fields.form);
         snapshot_message_put(&snapshot->scratch, &bare);
@@ -173,7 +173,7 @@ static void
 write_session(struct snapshot *snapshot, const struct session *x)
 {
     struct bytes *b = &snapshot->scratch;
-    bytes_put_u32(b, x->queue->number);
+    queue_number_put(b, x->queue->number);
     bytes_put_u64(b, x->number);
     bytes_put(b, x->id.b, UUID_SIZE);
     bytes_put(b, x->prev_id.b, UUID_SIZE);
@@ -193,7 +193,7 @@ write_history(struct snapshot *snapshot, const struct queue *q, bool is_usage)
     const struct stats_history *history = is_usage ? q->usage : q->stats;
     size_t count = stats_history_block_count(history);
     for (size_t i = 0; i < count; i++) {
-        bytes_put_u32(&snapshot->scratch, q->number);
+        queue_number_put(&snapshot->scratch, q->number);
         bytes_put_u8(&snapshot->scratch, is_usage);
         stats_history_block_encode(history, i, &snapshot->scratch);
         write_frame(snapshot, SNAPSHOT_HISTORY, slice_of(NULL, 0));
@@ -234,7 +234,7 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
 {
     struct bytes *b = &snapshot->scratch;
     size_t name_size = strlen(q->name);
-    bytes_put_u32(b, q->number);
+    queue_number_put(b, q->number);
     bytes_put_u8(b, (uint8_t)q->tier);
     bytes_put_varint(b, name_size);
     bytes_put(b, q->name, name_size);
@@ -288,8 +288,8 @@ write_header(struct snapshot *snapshot, const struct state *s)
     struct bytes *b = &snapshot->scratch;
     bytes_put(b, SNAPSHOT_MAGIC, SNAPSHOT_MAGIC_BYTES);
     bytes_put_u16(b, (uint16_t)s->format_version);
-    bytes_put_u16(b, 0);
-    bytes_put_u32(b, s->next_queue);
+    bytes_put_u16(b, (uint16_t)(s->next_queue >> 32));
+    bytes_put_u32(b, (uint32_t)s->next_queue);
     bytes_put_u64(b, s->applied);
     bytes_put_u64(b, s->timestamp_ms);
     bytes_put_u64(b, s->epoch_leader);

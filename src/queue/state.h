@@ -112,7 +112,7 @@ struct state {
     /* The size of the metadata of all queues. A deleted queue counts until it is freed. */
     uint64_t metadata_bytes;
     uint32_t format_version; /* See queue/format_version.h. */
-    uint32_t next_queue;     /* The number for the next new queue. */
+    uint64_t next_queue;     /* The number for the next new queue. */
     /* A counter that shows when the network threads' cache of queues is outdated. It
      * increases when queues, settings or credentials change, including by a rollback.
      * Not replicated. */
@@ -213,7 +213,7 @@ void state_accept_transfer(struct state *s);
 void state_skip(struct state *s, uint64_t index);
 
 /* Returns the queue with this number, or NULL. */
-struct queue *state_queue(const struct state *s, uint32_t number);
+struct queue *state_queue(const struct state *s, uint64_t number);
 
 /* Returns the queue or topic with exactly this stored name (base/topic_name.h), or NULL. */
 struct queue *state_queue_by_name(const struct state *s, struct slice name);
@@ -230,7 +230,7 @@ uint64_t queue_dead_letters(const struct state *s, const struct queue *q);
 bool queue_is_dead_target(const struct state *s, const struct queue *q);
 /* Returns the queue with the lowest number that is at least `number`, or NULL. It resumes a walk
  * over s->queues, and takes O(queues) only if the queue with that number has been deleted. */
-struct queue *state_queue_resume(const struct state *s, uint32_t number);
+struct queue *state_queue_resume(const struct state *s, uint64_t number);
 /* Returns the queue that follows q in s->queues, or NULL. */
 struct queue *state_queue_after(const struct state *s, const struct queue *q);
 /* Returns the first queue whose name sorts at or after `name`, or NULL. If `strictly`

@@ -36,7 +36,7 @@ fails(const struct walk *walk, const char *format, ...)
     int size = 0;
     if (walk->queue != NULL)
         size = snprintf(walk->fault, STATE_FAULT_BYTES,
-                        "queue %" PRIu32 " (%s): ", walk->queue->number,
+                        "queue %" PRIu64 " (%s): ", walk->queue->number,
                         walk->queue->name);
     va_start(args, format);
     (void)vsnprintf(walk->fault + size, STATE_FAULT_BYTES - (size_t)size, format, args);
@@ -325,7 +325,7 @@ check_queue(const struct state *s, const struct queue *q, char *fault)
 {
     struct walk walk = {.fault = fault, .queue = q};
     if (q->number == 0 || q->number >= s->next_queue)
-        return fails(&walk, "the queue number must be above 0 and below %" PRIu32,
+        return fails(&walk, "the queue number must be above 0 and below %" PRIu64,
                      s->next_queue);
     if (q->is_deleted || q->pins == 0)
         return fails(&walk, "the queue is deleted or has no pin (%" PRIu32 ")",
@@ -345,7 +345,7 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
 {
     struct walk walk = {.fault = ret_fault};
     uint32_t count = 0;
-    uint32_t last = 0;
+    uint64_t last = 0;
     uint64_t bytes = 0;
     uint64_t dedups = 0;
     uint64_t producers = 0;
@@ -356,7 +356,7 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->number <= last)
-            return fails(&walk, "queue %" PRIu32 " is listed after queue %" PRIu32,
+            return fails(&walk, "queue %" PRIu64 " is listed after queue %" PRIu64,
                          q->number, last);
         last = q->number;
         count++;

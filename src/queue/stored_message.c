@@ -18,7 +18,7 @@
 
 /* Upper bounds on the encoded sizes of a message's optional fields (without the attributes
  * and the envelope themselves), of its delivery details, and of the parts of its history. */
-#define OPTIONAL_FIELDS_BYTES 32
+#define OPTIONAL_FIELDS_BYTES 33
 #define DELIVERY_BYTES        30
 #define HISTORY_HEADER_BYTES  5
 #define HISTORY_EVENT_BYTES   17
@@ -26,9 +26,10 @@
 size_t
 stored_message_size(const struct message *m)
 {
-    size_t size = MIN_BYTES + OPTIONAL_FIELDS_BYTES + m->body->size;
+    size_t size = MIN_BYTES + OPTIONAL_FIELDS_BYTES + m->body->size +
+                  queue_number_extra_bytes(m->queue->number);
     if (message_was_delivered(m))
-        size += DELIVERY_BYTES;
+        size += DELIVERY_BYTES + queue_number_extra_bytes(m->delivery.source_queue);
     if (m->history != NULL)
         size += HISTORY_HEADER_BYTES + (size_t)m->history->count * HISTORY_EVENT_BYTES +
                 msg_history_text(m).size;

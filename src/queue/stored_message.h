@@ -23,7 +23,7 @@
 /* A decoded stored message. All slices borrow from the decoder's input. */
 struct stored_message {
     struct slice encoded; /* The entire stored message. */
-    uint32_t queue;       /* The queue number. */
+    uint64_t queue;       /* The queue number. */
     uint32_t offset;
     uint32_t number;
     /* The message's id, fields, state, order, times and delivery details. Its pointers are

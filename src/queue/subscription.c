@@ -260,19 +260,25 @@ find_queue(const struct state *s, struct slice name)
     return q != NULL && q->topic == NULL ? q : NULL;
 }
 
+/* Gives the topic's arrays room for twice its subscriptions. */
+static void
+resize_subscriptions(struct topic *t)
+{
+    t->subscription_capacity =
+        t->subscription_count < 2 ? 4 : 2 * t->subscription_count;
+    t->subscriptions = mem_realloc(t->subscriptions, t->subscription_capacity *
+                                                         sizeof(struct subscription *));
+    t->filter_slots = mem_realloc(t->filter_slots,
+                                  t->subscription_capacity * sizeof *t->filter_slots);
+}
+
 static void
 link_subscription(struct state *s, struct subscription *sub)
 {
     struct topic *t = sub->topic->topic;
     uint32_t at = topic_subscription_from(t, sub->fields.queue, false);
-    if (t->subscription_count == t->subscription_capacity) {
-        t->subscription_capacity =
-            t->subscription_count == 0 ? 4 : 2 * t->subscription_count;
-        t->subscriptions = mem_realloc(
-            t->subscriptions, t->subscription_capacity * sizeof(struct subscription *));
-        t->filter_slots = mem_realloc(t->filter_slots, t->subscription_capacity *
-                                                           sizeof *t->filter_slots);
-    }
+    if (t->subscription_count == t->subscription_capacity)
+        resize_subscriptions(t);
     memmove(t->filter_slots + at + 1, t->filter_slots + at,
             (t->subscription_count - at) * sizeof *t->filter_slots);
     t->filter_slots[at] = sub->fields.options.language == FILTER_NONE
@@ -296,6 +302,8 @@ unlink_subscription(struct state *s, struct subscription *sub)
             (--t->subscription_count - at) * sizeof(struct subscription *));
     memmove(t->filter_slots + at, t->filter_slots + at + 1,
             (t->subscription_count - at) * sizeof *t->filter_slots);
+    if (t->subscription_count < t->subscription_capacity / 8)
+        resize_subscriptions(t);
     tree_remove(&s->subscriptions, &sub->in_state);
     add_counts(s, sub, UINT64_MAX);
 }

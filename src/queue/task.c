@@ -223,7 +223,7 @@ task_encode(struct bytes *out, const struct queue_task *task)
     bytes_put_u64(out, task->moved);
     bytes_put_u64(out, task->total);
     bytes_put_u64(out, task->before_ms);
-    bytes_put_u32(out, task->target);
+    queue_number_put(out, task->target);
     bytes_put_u8(out, task->reasons);
     bytes_put_u8(out, task->key_size);
     bytes_put_u8(out, (uint8_t)strlen(task->target_name));
@@ -233,7 +233,7 @@ task_encode(struct bytes *out, const struct queue_task *task)
     if (task_has_cursor(task->kind)) {
         bytes_put_u64(out, task->from_ms);
         cursor_encode(out, task->cursor);
-        bytes_put_u32(out, task->topic);
+        queue_number_put(out, task->topic);
     }
     if (task->kind == TASK_REDRIVE) {
         bytes_put_u32(out, task->max);
@@ -256,7 +256,7 @@ task_decode(struct reader *r, struct queue_task *ret_task)
     task.moved = read_u64(r);
     task.total = read_u64(r);
     task.before_ms = read_u64(r);
-    task.target = read_u32(r);
+    task.target = queue_number_read(r);
     task.reasons = read_u8(r);
     task.key_size = read_u8(r);
     uint8_t name_size = read_u8(r);
@@ -270,7 +270,7 @@ task_decode(struct reader *r, struct queue_task *ret_task)
     if (task_has_cursor(task.kind)) {
         task.from_ms = read_u64(r);
         task.cursor = cursor_decode(r);
-        task.topic = read_u32(r);
+        task.topic = queue_number_read(r);
     }
     if (task.kind == TASK_REDRIVE) {
         task.max = read_u32(r);

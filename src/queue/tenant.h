@@ -45,7 +45,7 @@ struct tenant {
     uint32_t refs;
     /* The access key's id, or TENANT_ANONYMOUS_ID. Empty for a queue without an owner. */
     char id[LIMIT_ACCESS_ID_BYTES + 1];
-    uint32_t queue; /* If the id is empty, the number of the queue. Otherwise 0. */
+    uint64_t queue; /* If the id is empty, the number of the queue. Otherwise 0. */
     uint64_t
         account; /* The id of the account that counts its stored bytes (queue/account.h). */
     const struct accounts *accounts; /* Points to state->accounts. */
@@ -57,6 +57,7 @@ struct tenant {
      * tenant_usage(), because the stored bytes are counted in the tenant's account and
      * not here. */
     uint64_t usage[QUOTA_COUNT];
+    uint64_t change_pace; /* Leader only. See broker/change_rate.h. */
     struct tenant_rate message_rate;
     struct tenant_rate byte_rate;
     /* Leader only. Token buckets (broker/filter_pace.h) that limit the time spent on evaluating

@@ -8,6 +8,7 @@
 #include "queue/digest.h"
 #include "queue/producer.h"
 #include "queue/subscription.h"
+#include "queue/tenant.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -67,10 +68,17 @@ topic_archive_bytes(const struct topic *t)
 struct archive_location
 topic_next_location(const struct queue *q, uint64_t received_ms)
 {
-    const struct topic *t = q->topic;
+    return topic_next_location_within(q->topic, q->settings[SETTING_ARCHIVE_MAX_BYTES],
+                                      received_ms);
+}
+
+struct archive_location
+topic_next_location_within(const struct topic *t,
+                           uint64_t max_bytes,
+                           uint64_t received_ms)
+{
     const struct archive_segment *last =
         t->first == t->count ? NULL : &t->segments[t->count - 1];
-    uint64_t max_bytes = q->settings[SETTING_ARCHIVE_MAX_BYTES];
     if (max_bytes == 0)
         return (struct archive_location){.is_archived = false};
     /* Start a new segment if the last segment's last_ms differs from the topic's, which
@@ -92,7 +100,7 @@ entry_next_archived(struct entry_reader *r, struct archived_record *ret_record)
     while (entry_next_of(r, RECORD_PUBLISH, &fields)) {
         if (!record_publish_find_location(fields, &ret_record->location))
             continue;
-        ret_record->topic = get_u32(fields.data);
+        ret_record->topic = queue_number_of(fields);
         ret_record->encoded = slice_of(fields.data - RECORD_HEADER_BYTES,
                                        fields.size + RECORD_HEADER_BYTES);
         return true;
@@ -113,8 +121,17 @@ topic_create(struct state *s, struct queue *q)
     s->has_had_topic = true;
     q->topic = mem_calloc(1, sizeof *q->topic);
     subscriptions_connect(s, q, false);
+    q->topic->account = q->tenant->account;
     q->topic->end.sequence = 1;
     q->topic->since_ms = q->topic->last_ms = q->created_ms;
+}
+
+/* Charges the topic's tenant for `count` more manifest entries. The count may be negated. */
+static void
+charge_manifest(struct accounts *accounts, const struct topic *t, uint64_t count)
+{
+    account_add(accounts, t->account, ACCOUNT_SEGMENTS,
+                count * ARCHIVE_SEGMENT_COST_BYTES);
 }
 
 /* Adds the bytes in segments[from] to segments[to - 1] to the storage usage of the
@@ -126,6 +143,7 @@ charge_segments(struct accounts *accounts,
                 uint32_t to,
                 uint64_t sign)
 {
+    charge_manifest(accounts, t, sign * (to - from));
     for (uint32_t i = from; i < to; i++)
         charges_apply(accounts, t->segments[i].charges, ACCOUNT_ARCHIVE, sign);
 }
@@ -160,8 +178,11 @@ undo_topic(struct state *s, struct topic *t)
 }
 
 static void
-add_segment(struct topic *t, const struct archive_segment *segment)
+add_segment(struct accounts *accounts,
+            struct topic *t,
+            const struct archive_segment *segment)
 {
+    charge_manifest(accounts, t, 1);
     if (t->count == t->capacity) {
         t->capacity = t->capacity == 0 ? 4 : 2 * t->capacity;
         t->segments = mem_realloc(t->segments, t->capacity * sizeof *segment);
@@ -173,7 +194,7 @@ static void
 add_to_manifest(struct state *s, struct topic *t, const struct record_publish *publish)
 {
     if (publish->location.offset == 0)
-        add_segment(t,
+        add_segment(&s->accounts, t,
                     &(struct archive_segment){.start = t->end, .first_ms = t->last_ms});
     assert(t->count > t->first);
     struct archive_segment *last = &t->segments[t->count - 1];
@@ -271,6 +292,10 @@ remove_dropped(struct topic *t, uint32_t count)
     t->first -= count;
     t->count -= count;
     memmove(t->segments, t->segments + count, t->count * sizeof *t->segments);
+    if (t->count < t->capacity / 4) {
+        t->capacity = 2 * t->count + 1;
+        t->segments = mem_realloc(t->segments, t->capacity * sizeof *t->segments);
+    }
 }
 
 void
@@ -311,7 +336,10 @@ topic_undo(const struct undo_record *undo)
         last->size_bytes = (uint32_t)(undo->topic.end.position - last->start.position);
         last->last_ms = undo->topic.last_ms;
         last->crc = undo->topic.crc;
-        t->count -= --last->count == 0;
+        if (--last->count == 0) {
+            t->count--;
+            charge_manifest(undo->topic.accounts, t, UINT64_MAX);
+        }
     }
     charge_segments(undo->topic.accounts, t, t->first - undo->topic.dropped, t->first,
                     1);
@@ -379,7 +407,7 @@ snapshot_segment_get(struct queue *q, struct reader *r)
         return ST_CORRUPT;
     }
     charges_apply(q->accounts, segment.charges, ACCOUNT_ARCHIVE, 1);
-    add_segment(t, &segment);
+    add_segment(q->accounts, t, &segment);
     t->end.position = end_of(&segment);
     return ST_OK;
 }

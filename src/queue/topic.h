@@ -67,6 +67,8 @@ struct topic {
     uint32_t first;
     uint32_t count;
     uint32_t capacity;
+    uint64_t
+        account; /* The account of the topic's tenant, which pays for the manifest. */
 };
 
 /* --- Lookups. A returned segment is valid until the next operation on its topic --- */
@@ -84,6 +86,10 @@ uint64_t topic_archive_bytes(const struct topic *t);
  * received_ms. is_archived is false if the topic has no archive. */
 struct archive_location topic_next_location(const struct queue *q,
                                             uint64_t received_ms);
+/* Works like topic_next_location(), with max_bytes in place of the setting archive-max-bytes. */
+struct archive_location topic_next_location_within(const struct topic *t,
+                                                   uint64_t max_bytes,
+                                                   uint64_t received_ms);
 
 /* Decodes the next archived message and advances *bytes. ret_publish borrows from the
  * input. Does not verify the body, so use record_publish_is_intact(). Any thread.
@@ -103,7 +109,7 @@ topic_is_placeholder(const struct record_publish *publish)
 }
 
 struct archived_record {
-    uint32_t topic;
+    uint64_t topic;
     struct archive_location location;
     struct slice encoded; /* Borrowed from the entry. */
 };

@@ -81,7 +81,7 @@ struct daily_tasks {
 /* The fields of a FEED record, which adds messages from a topic's archive to the queue
  * of one subscription. The record's queue number is that of this queue. */
 struct record_feed {
-    uint32_t topic; /* The topic's queue number. */
+    uint64_t topic; /* The topic's queue number. */
     /* The id of the replay task that adds the messages, or zero if the subscription is
      * catching up with its topic. */
     struct uuid task;

@@ -271,7 +271,7 @@ undo_session_new(struct session *x, uint64_t old_next)
 }
 
 static void
-undo_queue_new(struct state *s, struct queue *q, uint32_t old_next)
+undo_queue_new(struct state *s, struct queue *q, uint64_t old_next)
 {
     index_remove_queue(s, q);
     s->next_queue = old_next;

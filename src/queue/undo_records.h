@@ -78,7 +78,7 @@ struct undo_record {
         } session_new;
         struct {
             struct queue *queue;
-            uint32_t old_next;
+            uint64_t old_next;
         } queue; /* For UNDO_QUEUE_NEW and UNDO_QUEUE_GONE. */
         struct {
             struct queue *queue;

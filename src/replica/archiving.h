@@ -37,7 +37,7 @@ struct archiving {
     /* The topics in the last copy of the manifest that was sent to the store. */
     struct listed_topic *reported;
     size_t reported_count;
-    uint32_t reported_next_queue;
+    uint64_t reported_next_queue;
 };
 
 /* Frees the module's memory. */

@@ -369,6 +369,8 @@ replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms)
     if (r->phase != PHASE_LEADING)
         return rlog_transfer(r->rlog, target, now_ms);
     enum status st = transfer_begin(&r->transfer, r->rlog, r->broker, target, &dropped);
+    if (st == ST_OK)
+        gateway_leader_announce_transfer(r->gateway_leader);
     if (dropped > 0) {
         char fields[64];
         (void)snprintf(fields, sizeof fields, "term=%llu messages=%llu",

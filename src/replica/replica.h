@@ -150,7 +150,7 @@ void replica_reply(struct replica *r, struct rpc_msg *rpc);
  * statistics. Unlike broker_add_usage(), it also works on a follower, which forwards
  * the numbers to the leader. */
 void
-replica_add_usage(struct replica *r, uint32_t queue, uint64_t sent, uint64_t received);
+replica_add_usage(struct replica *r, uint64_t queue, uint64_t sent, uint64_t received);
 /* Submits the broker's batches, and advances snapshots and transfers. Call it at the
  * end of each iteration. */
 void replica_end_iteration(struct replica *r, uint64_t now_ms);

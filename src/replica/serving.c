@@ -132,7 +132,7 @@ replica_reply(struct replica *r, struct rpc_msg *rpc)
 }
 
 void
-replica_add_usage(struct replica *r, uint32_t queue, uint64_t sent, uint64_t received)
+replica_add_usage(struct replica *r, uint64_t queue, uint64_t sent, uint64_t received)
 {
     if (r->phase == PHASE_LEADING)
         broker_add_usage(r->broker, queue, sent, received);

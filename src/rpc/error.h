@@ -263,6 +263,9 @@ enum failure_kind {
     X(FAILURE_DLQ_PERMISSION, 656, LOGIN,                                              \
       "The access key lacks the required permission. Reading a subscription's dead "   \
       "letters requires inspect, and consuming them requires manage.")                 \
+    X(FAILURE_CHANGE_RATE, 658, FULL,                                                  \
+      "Changes to tags, policies and filters are limited to 1 MB per second for each " \
+      "access key. Try again in a second.")                                            \
     X(FAILURE_THROUGHPUT_LIMIT, 659, CONFLICT,                                         \
       "FifoThroughputLimit can be perMessageGroupId only while DeduplicationScope is " \
       "messageGroup.")                                                                 \

@@ -84,6 +84,9 @@ struct rpc_msg {
     bool is_revoked : 1;
     /* For RPC_CLOSE, true if the client's queue is fenced (broker/fence.h). */
     bool is_fenced : 1;
+    /* For a pending request, its gateway's score for the leaders that failed while they had the
+     * request (gateway/retry_limit.c). */
+    unsigned failure_score : 3;
     /* On the leader, the number by which the broker knows the gateway of the client's
      * node (broker/gateways.h). */
     uint16_t origin;
@@ -303,7 +306,7 @@ struct admin_remote {
     struct access_key *caller;
     struct credential credential;
     struct actor actor;
-    uint32_t queue_number;
+    uint64_t queue_number;
     char queue[STORED_NAME_BYTES + 1];
     /* The node that runs the command stores its output in the next two fields. The
      * output may contain passwords. */
@@ -380,7 +383,7 @@ struct link_fields {
 /* The proof of an earlier login, which a gateway presents when it reattaches the client
  * to a new leader. */
 struct login_token {
-    uint32_t queue;
+    uint64_t queue;
     /* The number of the client's access key, KEY_ANONYMOUS, or KEY_NONE for a queue password. */
     uint32_t key;
     uint32_t generation; /* See struct credential. */
@@ -406,7 +409,7 @@ struct login_fields {
     struct link_fields link;
     struct node_fields node;
     struct client_identity identity; /* Only used for a consumer. */
-    uint32_t queue;                  /* The queue number, derived from the host name. */
+    uint64_t queue;                  /* The queue number, derived from the host name. */
     uint8_t source[LOGIN_SOURCE_BYTES]; /* The client's address. */
     enum queue_type type;
     enum login_role role;

@@ -9,7 +9,7 @@
 void
 segment_name_format(struct segment_name name, char ret_text[SEGMENT_FILE_BYTES])
 {
-    (void)snprintf(ret_text, SEGMENT_FILE_BYTES, "%010" PRIu32 "-%020" PRIu64 ".seg",
+    (void)snprintf(ret_text, SEGMENT_FILE_BYTES, "%010" PRIu64 "-%020" PRIu64 ".seg",
                    name.queue, name.id);
 }
 
@@ -18,7 +18,7 @@ segment_name_parse(const char *text, struct segment_name *ret_name)
 {
     char again[SEGMENT_FILE_BYTES];
     char *end = NULL;
-    struct segment_name name = {.queue = (uint32_t)strtoull(text, &end, 10)};
+    struct segment_name name = {.queue = strtoull(text, &end, 10)};
     if (*end != '-')
         return false;
     name.id = strtoull(end + 1, NULL, 10);

@@ -11,7 +11,7 @@
 #include "broker/segments.h"
 
 struct segment_name {
-    uint32_t queue; /* The queue number. */
+    uint64_t queue; /* The queue number. */
     /* The id of a backlog segment, or the byte position in the topic's archive at which
      * an archive segment starts. */
     uint64_t id;
@@ -28,7 +28,7 @@ segment_name_compare(struct segment_name a, struct segment_name b)
 
 /* The size of a file name such as "0000000007-00000000000016777301.seg", including the
  * NUL. */
-#define SEGMENT_FILE_BYTES 36
+#define SEGMENT_FILE_BYTES 46
 
 /* Writes the file name of a segment to ret_text. */
 void segment_name_format(struct segment_name name, char ret_text[SEGMENT_FILE_BYTES]);

@@ -1,6 +1,8 @@
 /* Encodes and decodes the frames that segment stores exchange. */
 #include "store/frame.h"
 
+#include "queue/number.h"
+
 struct blob *
 store_frame_encode(const struct store_frame *frame)
 {
@@ -16,7 +18,7 @@ store_frame_encode(const struct store_frame *frame)
         bytes_put_u64(&out, frame->report.free_bytes);
         bytes_put_u64(&out, frame->report.margin_bytes);
     } else {
-        bytes_put_u32(&out, frame->segment.name.queue);
+        queue_number_put(&out, frame->segment.name.queue);
         bytes_put_u64(&out, frame->segment.name.id);
         bytes_put_u32(&out, frame->segment.size_bytes);
         bytes_put_u32(&out, frame->segment.crc);
@@ -46,7 +48,7 @@ get_report(struct reader *r, struct store_report *report)
 static void
 get_chunk(struct reader *r, struct store_frame *f)
 {
-    f->segment.name.queue = read_u32(r);
+    f->segment.name.queue = queue_number_read(r);
     f->segment.name.id = read_u64(r);
     f->segment.size_bytes = read_u32(r);
     f->segment.crc = read_u32(r);

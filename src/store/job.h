@@ -32,7 +32,7 @@ struct listed_segment {
 };
 
 struct listed_topic {
-    uint32_t number;
+    uint64_t number;
     /* The topic's archive covers the byte offsets from `start` up to `end`. */
     uint64_t start;
     uint64_t end;
@@ -53,7 +53,7 @@ struct store_listing {
     size_t topic_count;
     /* Archives only. Topics with this queue number or above were created after this copy
      * of the manifest was made. */
-    uint32_t next_queue;
+    uint64_t next_queue;
     /* True if the listing is from the snapshot with which the node started. */
     bool is_from_startup;
     /* True if this copy of the manifest is from a snapshot that a leader sent. In that

@@ -257,17 +257,19 @@ test("a subscriber's queue has the limits of its topic", async () => {
   assert.equal(ctl("queue", "show", replies).settings["max-messages-memory"], 64 << 20);
 });
 
-test("a subscriber's expensive selector does not block a topic that has an archive", async () => {
-  const [hostile, publisher] = [await open({ key: newKey("hostile", "news*:consume") }), await open({ key: bob })];
-  ctl("topic", "create", "news12");
-  // Matching this pattern against the long text takes more than the 5 million steps that one message may use.
-  const expensive = await subscribe(hostile, "news12", { filter: rhea.filter.selector(`text LIKE '%${"_".repeat(3000)}z'`) });
-  const cheap = await subscribe(publisher, "news12", { filter: rhea.filter.selector("text = 'short'") });
-  const message = (body, text) => ({ body, application_properties: { text } });
-  await publish(publisher, topic("news12"), message("long", "a".repeat(6000)), message("short", "short"), message("last", "z".repeat(3001)));
-  assert.deepEqual(await drained(cheap), ["short"]);
-  assert.deepEqual([(await expensive.receive()).body, (await expensive.receive()).body], ["long", "last"]);
-});
+for (const [name, archiveBytes] of [["news12", 1 << 30], ["news13", 0]]) {
+  test(`a subscriber's expensive selector does not block a topic with archive-max-bytes=${archiveBytes}`, async () => {
+    const [hostile, publisher] = [await open({ key: newKey(`hostile-${name}`, "news*:consume") }), await open({ key: bob })];
+    ctl("topic", "create", name, `archive-max-bytes=${archiveBytes}`);
+    // Matching this pattern against the long text takes more than the 5 million steps that one message may use.
+    const expensive = await subscribe(hostile, name, { filter: rhea.filter.selector(`text LIKE '%${"_".repeat(3000)}z'`) });
+    const cheap = await subscribe(publisher, name, { filter: rhea.filter.selector("text = 'short'") });
+    const message = (body, text) => ({ body, application_properties: { text } });
+    await publish(publisher, topic(name), message("long", "a".repeat(6000)), message("short", "short"), message("last", "z".repeat(3001)));
+    assert.deepEqual(await drained(cheap), ["short"]);
+    assert.deepEqual([(await expensive.receive()).body, (await expensive.receive()).body], ["long", "last"]);
+  });
+}
 
 // --- Client ids and failures ---
 

@@ -208,7 +208,7 @@ test("a backup omits segments that are dropped while it is copied", async () => 
   }
   const begin = bytes.indexOf("HFARCHIV");
   let head = begin + 16;
-  for (let left = bytes.readUInt32LE(begin + 8); left > 1; left--) head += 24 + bytes.readUInt32LE(head + 12);
+  for (let left = bytes.readUInt32LE(begin + 8); left > 1; left--) head += 28 + bytes.readUInt32LE(head + 16);
   assert.equal(bytes.readUInt32LE(head), 0, "the topic of the last segment");
 });
 

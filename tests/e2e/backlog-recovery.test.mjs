@@ -96,7 +96,7 @@ test("a backup is aborted with the name of a corrupt segment, and works again af
   if (first.code !== 0) assert.match(first.err, new RegExp(`aborted, because backlog/${name} is missing or corrupt`));
   const made = await until(() => t.json("backup --queue jobs --yes", path("one")));
   assert.deepEqual(made.queues.map((q) => [q.queue, q.messages]), [["jobs", ids().length]]);
-  truncateSync(path("one"), made.size_bytes - made.backlog_bytes - 24 * made.backlog_segments - 16);
+  truncateSync(path("one"), made.size_bytes - made.backlog_bytes - 28 * made.backlog_segments - 16);
   const refused = await offline("backup", "verify", path("one"));
   assert.equal(refused.code, 1);
   assert.match(refused.err, /lacks \d+ backlog segments with \d+ messages of queue 'jobs'/);

@@ -15,7 +15,7 @@
 #define IDS 16
 
 /* Queue numbers from this value on are not adjusted. */
-#define NUMBER_KEPT UINT32_C(0xfffffff0)
+#define NUMBER_KEPT (QUEUE_NUMBER_WIDE - 16)
 
 void
 fit_id(struct uuid *id)
@@ -36,12 +36,12 @@ fit_order(const struct queue *q, uint64_t *order)
 }
 
 static struct queue *
-pick_queue(const struct state *s, uint32_t number)
+pick_queue(const struct state *s, uint64_t number)
 {
     if (s->queue_count == 0)
         return NULL;
     struct list_node *node = list_first(&s->queues);
-    for (uint32_t steps = number % s->queue_count; steps > 0; steps--)
+    for (uint64_t steps = number % s->queue_count; steps > 0; steps--)
         node = node->next;
     return CONTAINER_OF(node, struct queue, in_state);
 }
@@ -62,7 +62,7 @@ fit_create(const struct state *s, struct record *record)
 {
     if (record->queue < NUMBER_KEPT || record->queue < s->next_queue)
         record->queue = s->next_queue;
-    return record->queue != UINT32_MAX && s->queue_count < LIMIT_QUEUES &&
+    return record->queue < QUEUE_NUMBER_LIMIT && s->queue_count < LIMIT_QUEUES &&
            state_queue_by_name(s, record->create.name) == NULL;
 }
 

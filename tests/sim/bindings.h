@@ -63,7 +63,7 @@ struct bound_copies {
 /* A direct send, or a publish that some leader has accepted and may have rolled back. */
 struct bound_publish {
     uint32_t number;
-    uint32_t topic; /* The topic's queue number, or 0 for a direct send. */
+    uint64_t topic; /* The topic's queue number, or 0 for a direct send. */
     enum bound_topic name;
     uint64_t sequence;
     struct uuid id; /* Zero for a direct send. */

@@ -5,6 +5,7 @@
  *   delivered-once   A message is not delivered again on a connection that still has it
  *                    in flight.
  *   resent           The next leader sends a delivery that was lost with its predecessor.
+ *   retry-limit      A request kills at most two leaders (mutant_failover.c).
  *   fenced           A leader that was paused or isolated sends nothing until it has
  *                    confirmed its quorum. */
 #include "client.h"
@@ -163,7 +164,7 @@ has_long_reading(struct sim_client *client)
     return false;
 }
 
-/* Checks that the node closed the connection for a reason that rule W4 in
+/* Checks that the node closed the connection for a reason that rule W4 or W5 in
  * gateway/gateway.h lists. */
 void
 failover_closed_by_node(struct sim *s, const struct sim_conn *c)
@@ -172,8 +173,8 @@ failover_closed_by_node(struct sim *s, const struct sim_conn *c)
     s->counts.closed++;
     if (n->is_reported_gone || s->now_us + 1000 >= n->accepted_us + FAILOVER_WAIT_US)
         return;
-    if (n->is_recovering &&
-        (n->has_skipped_entries || has_long_reading(&s->clients[c->client])))
+    if (n->is_recovering && (c->may_be_abandoned || n->has_skipped_entries ||
+                             has_long_reading(&s->clients[c->client])))
         return;
     sim_violation(s, "stays-connected: client %u (kind %u) is closed by its node %u",
                   c->client, s->clients[c->client].kind, c->node);

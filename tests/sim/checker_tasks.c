@@ -77,7 +77,7 @@ __wrap_message_redrive(struct state *s,
      * leader, which has an undo log, because a follower's next_order can be higher
      * after a rollback. */
     uint64_t next_order = s->undo_log != NULL ? to->next_order : 0;
-    uint32_t source =
+    uint64_t source =
         m->state == MESSAGE_DEAD ? m->queue->number : m->delivery.source_queue;
     if (s->undo_log != NULL)
         check_leaving(checker_world(), m, now_ms);

@@ -20,7 +20,9 @@ struct sim_conn {
     bool is_client_open; /* True if the client considers the connection open. */
     bool is_server_open; /* True if the node considers the connection open. */
     bool is_stuck;       /* If set, no more data passes in either direction. */
-    bool is_timed_out;   /* If set, the RPC_CLOSED reports a consumer timeout. */
+    bool
+        may_be_abandoned; /* True if a request was pending at the last two failovers. */
+    bool is_timed_out;    /* If set, the RPC_CLOSED reports a consumer timeout. */
     /* True if a login was sent. The broker must then get an RPC_CLOSED at the end. */
     bool has_login;
     uint64_t up_free_us;

@@ -22,6 +22,58 @@ WRAPPED(session_reattach);
 WRAPPED(gateway_failover);
 WRAPPED(gateway_receive);
 WRAPPED(channel_receive);
+WRAPPED(gateway_abandon_requests);
+WRAPPED(gateway_expect_transfer);
+
+/* Implements FAULT_POISON for a publish that the broker b receives. */
+static void
+apply_poison(struct sim *s, const struct broker *b, const struct rpc_msg *rpc)
+{
+    struct sim_poison *p = &s->poison;
+    struct sim_node *n = &s->nodes[b->state->epoch_leader];
+    if (s->is_healed || n->is_dying)
+        return;
+    if (p->is_armed && sim_conn_find(s, rpc->conn)->node != n->id)
+        *p = (struct sim_poison){.conn = rpc->conn, .seq = rpc->seq};
+    if (p->conn != rpc->conn || p->seq != rpc->seq)
+        return;
+    /* A gateway takes a failure just after an aborted transfer for that transfer. */
+    if (!s->epochs[n->epoch].has_transfer && ++p->victims > 2)
+        sim_violation(s, "retry-limit: one request kills a third leader");
+    sim_log(s, "n%u receives the poison request", n->id);
+    n->is_dying = n->is_poisoned = true;
+    sim_push(s, s->now_us,
+             &(struct sim_event){
+                 .type = EVENT_DIE, .target = n->id, .incarnation = n->incarnation});
+}
+
+void
+__wrap_gateway_expect_transfer(struct gateway *g)
+{
+    struct sim *s = checker_world();
+    s->epochs[s->nodes[g->options.node].epoch].has_transfer = true;
+    __real_gateway_expect_transfer(g);
+}
+
+/* Lets the gateway close only the connections with a request that it has retried before. */
+void
+__wrap_gateway_abandon_requests(struct gateway *g)
+{
+    struct sim *s = checker_world();
+    struct sim_node *n = &s->nodes[g->options.node];
+    LIST_FOREACH (node, &g->clients)
+        sim_conn_find(s, rpc_connection(gateway_client_of(node)->conn))
+            ->may_be_abandoned = false;
+    LIST_FOREACH (node, &g->clients) {
+        const struct gateway_client *client = gateway_client_of(node);
+        struct list_node *first = list_first(&client->pending);
+        if (first != NULL && pending_of(first)->seq <= n->retried_seq)
+            sim_conn_find(s, rpc_connection(client->conn))->may_be_abandoned = true;
+    }
+    n->retried_seq = g->last_number;
+    if (!mutant_breaks(BROKEN_RETRY_LIMIT))
+        __real_gateway_abandon_requests(g);
+}
 
 void
 __wrap_broker_handle(struct broker *b, struct rpc_msg *rpc)
@@ -29,6 +81,8 @@ __wrap_broker_handle(struct broker *b, struct rpc_msg *rpc)
     /* The broker handles a parked request repeatedly. */
     if (!api_is_release(rpc) && b->parking.current == NULL)
         outputs_on_request(checker_world(), b, rpc);
+    if (rpc->kind == RPC_PUBLISH || rpc->kind == RPC_BATCH)
+        apply_poison(checker_world(), b, rpc);
     __real_broker_handle(b, rpc);
 }
 

@@ -3,6 +3,7 @@
  * wrapping. */
 #include "broker/backfill.h"
 #include "broker/internal.h"
+#include "broker/overflow.h"
 #include "broker/topics.h"
 #include "checker.h"
 #include "mutant.h"
@@ -143,4 +144,13 @@ __wrap_subscription_move(struct broker *b,
         !position->is_paused && mutant_breaks(BROKEN_RESUME_LAG))
         changed.cursor = sub->topic->topic->end;
     __real_subscription_move(b, sub, &changed, is_sync);
+}
+
+WRAPPED(overflow_archive_max_bytes);
+
+uint64_t
+__wrap_overflow_archive_max_bytes(const struct broker *b, const struct queue *topic)
+{
+    return mutant_breaks(BROKEN_OVERFLOW) ? topic->settings[SETTING_ARCHIVE_MAX_BYTES]
+                                          : __real_overflow_archive_max_bytes(b, topic);
 }

@@ -362,3 +362,16 @@ __wrap_snapshot_loader_finish(struct snapshot_loader *l, struct state **ret_stat
     }
     return st;
 }
+
+WRAPPED(state_new);
+
+/* In half of the runs, the queue numbers soon need their long encoding or more than 32 bits. */
+struct state *
+__wrap_state_new(void)
+{
+    static const uint64_t first[] = {1, QUEUE_NUMBER_WIDE - 3, 1,
+                                     QUEUE_NUMBER_LIMIT / 2};
+    struct state *state = __real_state_new();
+    state->next_queue = first[checker_world()->options.world / 3 % 4];
+    return state;
+}

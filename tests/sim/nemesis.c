@@ -364,6 +364,9 @@ inject(struct sim *s, const struct injection *d)
         return cut_one(s, d);
     case FAULT_FLAP:
         return flap(s, d);
+    case FAULT_POISON:
+        s->poison = (struct sim_poison){.is_armed = true};
+        return true;
     case FAULT_UNCUT:
         return uncut(s);
     case FAULT_LOSS:

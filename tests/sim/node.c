@@ -26,7 +26,8 @@ static void
 send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 {
     struct sim_node *n = ctx;
-    sim_link_send(n->sim, n->id, peer, frame);
+    if (!n->is_poisoned)
+        sim_link_send(n->sim, n->id, peer, frame);
 }
 
 static void
@@ -207,7 +208,8 @@ sim_node_start(struct sim *s, struct sim_node *n)
     n->members_index = n->seen_applied = 0;
     s->has_restarted = s->has_restarted || s->now_us > 0;
     n->is_alive = true;
-    n->is_dying = n->is_founding = false;
+    n->is_dying = n->is_founding = n->is_poisoned = false;
+    n->retried_seq = 0;
     n->is_serving = false;
     n->epoch_leader = 0;
     n->iteration_at_us = UINT64_MAX;

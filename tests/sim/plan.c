@@ -205,6 +205,7 @@ static const struct shape shapes[FAULT_KIND_COUNT] = {
     [FAULT_SLUGGISH] = {true, LENGTH_RANGE, 500, 4000, 100, 3000},
     [FAULT_FULL] = {true, LENGTH_RANGE, 100, 3000, 0, 0},
     [FAULT_JUMP] = {true, LENGTH_NONE, 0, 0, 0, 0},
+    [FAULT_POISON] = {false, LENGTH_NONE, 0, 0, 0, 0},
     [FAULT_TRANSFER] = {false, LENGTH_NONE, 0, 0, 0, 0},
     [FAULT_CLIENTS] = {false, LENGTH_NONE, 0, 0, 1, 3},
     [FAULT_GROW] = {false, LENGTH_NONE, 0, 0, 0, 0},

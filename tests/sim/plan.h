@@ -44,6 +44,7 @@ enum fault_kind {
     FAULT_DEAF,     /* Drops all frames to the target. */
     FAULT_CUT,      /* Drops all frames from the target to the peer. */
     FAULT_FLAP,     /* Isolates and reconnects the target every `value` ms. */
+    FAULT_POISON,   /* The next forwarded publish kills each leader that receives it. */
     FAULT_UNCUT,    /* Ends all network partitions. */
     FAULT_LOSS,     /* Drops `value` out of 1,000 frames. */
     FAULT_SLOW,     /* Delays `value` out of 1,000 frames by up to 200 ms. */

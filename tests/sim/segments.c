@@ -57,7 +57,7 @@ segment_model_find(const struct sim *s, uint64_t id)
 /* --- Page-outs --- */
 
 static struct model_segment *
-add_segment(struct sim *s, const struct state *state, uint32_t queue, uint64_t id)
+add_segment(struct sim *s, const struct state *state, uint64_t queue, uint64_t id)
 {
     struct model_segment *g = mem_calloc(1, sizeof *g);
     g->id = id;

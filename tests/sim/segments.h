@@ -30,7 +30,7 @@ struct model_segment {
     /* Linked while the segment may have a message that the nodes must still keep. */
     struct list_node in_needed;
     uint64_t id;
-    uint32_t queue;
+    uint64_t queue;
     uint64_t epoch_floor_ms; /* Identifies the leader epoch that created the segment. */
     struct bytes bytes;      /* The correct content of the file. */
     uint32_t committed_bytes;

@@ -160,6 +160,15 @@ struct sim_epoch {
     uint64_t last_ms;  /* The cluster time at the leader's last tick. */
     /* True if the leader received a publish to the copy queue in this epoch. */
     bool has_copied;
+    bool has_transfer; /* True if the leader began a planned transfer. */
+};
+
+/* The request that FAULT_POISON has chosen. */
+struct sim_poison {
+    bool is_armed; /* True until a request is chosen. */
+    uint64_t conn;
+    uint32_t seq;
+    uint32_t victims;
 };
 
 /* What sim_check_memory() saw after the node's previous iteration. */
@@ -247,6 +256,10 @@ struct sim_node {
     /* True if the node has learned since its last event loop iteration that its gateway
      * was dropped. */
     bool is_reported_gone;
+    bool
+        is_poisoned; /* True if the node has received the poison request, and sends nothing more. */
+    uint32_t
+        retried_seq; /* The gateway's last request number at its previous failover. */
 };
 
 /* The state of checker_clock.c. An offset is a clock's time minus the true time. */
@@ -286,6 +299,7 @@ struct sim {
     uint32_t queue_node;
     /* The number of machine crashes and failed fsyncs so far. */
     uint64_t machine_crashes;
+    struct sim_poison poison;
     /* In MODE_CHAOS, the time without a leader after which a crashed node votes
      * although it has not caught up. */
     uint64_t grace_ms;

@@ -50,6 +50,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_selective.c \
 	tests/unit/broker/test_send.c \
 	tests/unit/broker/test_bindings.c \
+	tests/unit/broker/test_churn.c \
 	tests/unit/broker/test_client_batch.c \
 	tests/unit/broker/test_transaction.c \
 	tests/unit/broker/test_topics.c \

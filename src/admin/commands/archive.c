@@ -36,8 +36,8 @@ put_topic(struct bytes *text, struct json_writer *w, const struct queue *q)
     json_put_u64(w, "since_ms", t->since_ms);
     json_object_end(w);
     bytes_printf(text,
-                 "topic %s (number %u): %" PRIu64 " message%s since %s, %" PRIu64
-                 " bytes in %u segment%s\n",
+                 "topic %s (number %" PRIu64 "): %" PRIu64
+                 " message%s since %s, %" PRIu64 " bytes in %u segment%s\n",
                  name_plain_text(q->name), q->number, messages, plural(messages), since,
                  topic_archive_bytes(t), t->count - t->first,
                  plural(t->count - t->first));

@@ -195,7 +195,7 @@ report_progress(struct archive_scan *t, uint64_t now_ms)
 /* --- stages before reading --- */
 
 static bool
-is_bound(const struct state *s, uint32_t queue_number, uint32_t topic_number)
+is_bound(const struct state *s, uint64_t queue_number, uint64_t topic_number)
 {
     const struct queue *q = state_queue(s, queue_number);
     return q != NULL && subscription_find(state_queue(s, topic_number),

@@ -49,8 +49,9 @@ put_queue(struct bytes *text, struct json_writer *w, const struct queue *q)
     report_storage(w, q);
     json_object_end(w);
     bytes_printf(text,
-                 "queue %s (number %u): %" PRIu64 " message%s on disk, %" PRIu64
-                 " bytes in %" PRIu64 " segment%s, %" PRIu64 " bytes resident\n",
+                 "queue %s (number %" PRIu64 "): %" PRIu64
+                 " message%s on disk, %" PRIu64 " bytes in %" PRIu64
+                 " segment%s, %" PRIu64 " bytes resident\n",
                  q->name, q->number, q->counts.paged, plural(q->counts.paged),
                  q->counts.segment_bytes, (uint64_t)q->segments.count,
                  plural(q->segments.count), queue_resident_bytes(q));

@@ -90,7 +90,7 @@ struct backup {
      * segments of all other queues. */
     bool is_filtered;
     uint32_t queue_count;
-    uint32_t queues[FENCE_GROUP_MAX];
+    uint64_t queues[FENCE_GROUP_MAX];
     enum status listed; /* The result of reading the snapshot. */
     uint64_t lacking;   /* The number of listed segments whose files are too short. */
 };

@@ -144,7 +144,7 @@ handle_dlq_purge(struct command *command)
 /* --- Groups --- */
 
 struct groups_job {
-    uint32_t queue;    /* The queue's number. */
+    uint64_t queue;    /* The queue's number. */
     uint64_t until_ms; /* When the scan stops, on the node's monotonic clock. */
     /* The current call of groups_step() ends when reasons.scanned reaches this
      * value. */

@@ -55,7 +55,7 @@ command_format_setting(const struct state *s,
 {
     struct slice word = setting_value_name(id, value);
     if (id == SETTING_DEAD_LETTER_QUEUE) {
-        const struct queue *q = state_queue(s, (uint32_t)value);
+        const struct queue *q = state_queue(s, value);
         (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%s", q == NULL ? "" : q->name);
     } else if (setting_is_unlimited(id, value)) {
         (void)snprintf(ret_text, COMMAND_SETTING_BYTES, SETTING_UNLIMITED);

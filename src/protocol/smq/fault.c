@@ -86,6 +86,7 @@ smq_fault_of(uint16_t failure)
         break;
     default:
         fault.code = failure_is_quota(failure) || failure == FAILURE_FILTER_RATE ||
+                             failure == FAILURE_CHANGE_RATE ||
                              failure == FAILURE_MEMORY_SHARE
                          ? SMQ_THROTTLED
                          : SMQ_INTERNAL;

@@ -120,6 +120,7 @@ error_of_code(uint16_t code)
     case FAILURE_QUOTA_PUBLISH_RATE:
     case FAILURE_QUOTA_PUBLISH_BYTES_RATE:
     case FAILURE_FILTER_RATE:
+    case FAILURE_CHANGE_RATE:
         return (struct sns_error){SNS_RATE_LIMIT, failure_text(code)};
     default:
         break;

@@ -36,7 +36,7 @@ struct websocket {
         WEBSOCKET_LOGIN_WAIT, /* Waiting for the broker's reply to the login. */
         WEBSOCKET_OPEN,
     } phase;
-    uint32_t queue;
+    uint64_t queue;
     size_t header_bytes; /* The bytes of the HTTP request that have been scanned. */
     /* The deflate window bits, or 0 if compression was not negotiated. */
     uint8_t window_bits;

@@ -33,7 +33,7 @@ void request_parser_free(struct request_parser *p);
  * rejects the login without checking the password. */
 struct request *request_parse_login(struct request_parser *p,
                                     uint64_t conn,
-                                    uint32_t queue,
+                                    uint64_t queue,
                                     bool is_text,
                                     struct slice payload) MUST_USE;
 /* Parses a message that follows the login. If is_text is true, payload must be valid

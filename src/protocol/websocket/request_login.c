@@ -136,7 +136,7 @@ read_login(struct request_parser *p, struct login_fields *f, uint16_t *code)
 struct request *
 request_parse_login(struct request_parser *p,
                     uint64_t conn,
-                    uint32_t queue,
+                    uint64_t queue,
                     bool is_text,
                     struct slice payload)
 {

@@ -26,7 +26,7 @@ is_origin_allowed(const char *allowed, struct slice origin)
 }
 
 static enum status
-find_queue(struct stream *s, struct slice host, uint32_t *ret_number)
+find_queue(struct stream *s, struct slice host, uint64_t *ret_number)
 {
     const struct websocket_thread_context *context = s->thread_context;
     char name[64];

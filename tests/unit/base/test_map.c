@@ -261,6 +261,31 @@ START_TEST(removing_an_absent_node_aborts)
 }
 END_TEST
 
+START_TEST(drained_maps_do_not_keep_the_sum_of_their_peaks)
+{
+    enum { MAPS = 4, PEAK = 20000 };
+    struct map maps[MAPS];
+    struct item *items = calloc(PEAK, sizeof(*items));
+    size_t buckets = 0;
+    for (struct map *m = maps; m < maps + MAPS; m++) {
+        map_init(m);
+        for (uint64_t key = 0; key < PEAK; key++) {
+            items[key].key = key;
+            map_insert(m, &items[key].node, key * 40503);
+        }
+        for (uint64_t key = 0; key < PEAK; key++)
+            map_remove(m, (m - maps) % 2 == 0
+                              ? map_any(m)
+                              : map_find(m, key * 40503, &key, match_cb));
+        buckets += m->mask + 1 + (m->old == NULL ? 0 : m->old_mask + 1);
+    }
+    ck_assert_uint_le(buckets, MAPS * 128);
+    for (struct map *m = maps; m < maps + MAPS; m++)
+        map_fini(m);
+    free(items);
+}
+END_TEST
+
 Suite *
 suite_map(void)
 {
@@ -274,6 +299,7 @@ suite_map(void)
         map_any_finds_a_node_inserted_in_an_earlier_bucket,
         reserving_capacity_preserves_the_nodes,
         an_empty_map_has_nothing,
+        drained_maps_do_not_keep_the_sum_of_their_peaks,
     };
     Suite *suite = suite_of("map", tests, COUNT_OF(tests));
     TCase *bugs = tcase_create("map bugs");

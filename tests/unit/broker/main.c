@@ -39,6 +39,7 @@ main(void)
     srunner_add_suite(runner, suite_keys());
     srunner_add_suite(runner, suite_link());
     srunner_add_suite(runner, suite_nodes());
+    srunner_add_suite(runner, suite_churn());
     srunner_add_suite(runner, suite_selective());
     srunner_add_suite(runner, suite_dispatch());
     srunner_add_suite(runner, suite_retry());

@@ -21,6 +21,7 @@ Suite *suite_import(void);
 Suite *suite_keys(void);
 Suite *suite_link(void);
 Suite *suite_nodes(void);
+Suite *suite_churn(void);
 Suite *suite_selective(void);
 Suite *suite_late_delete(void);
 Suite *suite_receive(void);

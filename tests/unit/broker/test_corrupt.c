@@ -249,7 +249,7 @@ START_TEST(a_corrupt_body_does_not_change_the_outcome_of_a_record)
     world_lead(&w);
     world_spec(&spec, "failed");
     world_create(&w, &spec);
-    uint32_t failed = state_queue_by_name(w.state, slice_from_text("failed"))->number;
+    uint64_t failed = state_queue_by_name(w.state, slice_from_text("failed"))->number;
     if (_i == TO_DLQ_QUEUE)
         set_setting(&w, SETTING_DEAD_LETTER_QUEUE, failed);
     if (_i == DISCARDED)

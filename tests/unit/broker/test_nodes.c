@@ -237,12 +237,12 @@ START_TEST(one_tenant_cannot_take_all_subscriptions_of_a_topic)
 }
 END_TEST
 
-START_TEST(temporary_queues_leave_the_last_queue_numbers_to_ordinary_queues)
+START_TEST(queues_can_be_created_after_four_billion_others)
 {
-    w.state->next_queue = w.other->next_queue = UINT32_MAX - 1000000;
+    w.state->next_queue = w.other->next_queue = UINT32_MAX;
     world_send(&w, login_of(1, 1, NODE_TEMPORARY, TEMPORARY_QUEUE_PREFIX));
     world_send(&w, login_of(2, 1, NODE_NAMED, "orders"));
-    ck_assert_str_eq(drain_output(), "1:602 2:0");
+    ck_assert_str_eq(drain_output(), "1:0 2:0");
 }
 END_TEST
 
@@ -260,8 +260,7 @@ suite_nodes(void)
     tcase_add_test(tc, an_idle_durable_subscriber_and_then_its_topic_are_deleted);
     tcase_add_test(tc, a_subscriber_ends_when_its_key_loses_the_topic);
     tcase_add_test(tc, one_tenant_cannot_take_all_subscriptions_of_a_topic);
-    tcase_add_test(tc,
-                   temporary_queues_leave_the_last_queue_numbers_to_ordinary_queues);
+    tcase_add_test(tc, queues_can_be_created_after_four_billion_others);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -123,6 +123,11 @@ deliver(const struct sent *s)
     unsigned loss = s->kind == GATEWAY_FRAME ? LOSES_CHANNEL : LOSES_LOG;
     if (to->has_failed || (rig.loses[s->from][s->to] & loss) != 0)
         return;
+    struct gateway_header header;
+    if (rig.loses_requests && s->kind == GATEWAY_FRAME &&
+        gateway_frame_read(blob_slice(s->body), &header) == ST_OK &&
+        header.type == GATEWAY_UP)
+        return;
     rig.bytes[s->from][s->to] += s->body->size;
     if (replica_receive(to->replica, s->from, s->kind, s->body, rig.three.now_ms) !=
         ST_OK)

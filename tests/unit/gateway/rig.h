@@ -15,6 +15,7 @@ enum rig_frames { LOSES_NOTHING, LOSES_LOG, LOSES_CHANNEL, LOSES_ALL };
 struct rig {
     struct three three;
     enum rig_frames loses[NODES + 1][NODES + 1]; /* Indexed by sender, then receiver. */
+    bool loses_requests; /* If set, channels open, but all UP frames are lost. */
     /* The number of bytes that have arrived, indexed by sender and then receiver. */
     uint64_t bytes[NODES + 1][NODES + 1];
     struct bytes reported[NODES + 1];

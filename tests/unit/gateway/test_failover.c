@@ -478,6 +478,82 @@ START_TEST(a_presettled_link_of_the_old_leader_gets_its_pending_delivery)
 }
 END_TEST
 
+/* Cuts the leader off until the other one of OLD and OTHER leads, and then lets it follow. `loss`
+ * says which frames from the new leader do not reach HOME. */
+static void
+replace_leader(int leader, enum rig_frames loss)
+{
+    int next = leader == OLD ? OTHER : OLD;
+    for (int peer = 1; peer <= NODES; peer++)
+        rig->loses[leader][peer] = rig->loses[peer][leader] = LOSES_ALL;
+    rig->loses[next][HOME] = loss;
+    rig->three.only_candidate = (uint64_t)next;
+    for (int ms = 0; ms < 9000 && !rig->three.nodes[next - 1].is_serving; ms++)
+        rig_run(1);
+    ck_assert(rig->three.nodes[next - 1].is_serving);
+    for (int peer = 1; peer <= NODES; peer++)
+        rig->loses[leader][peer] = rig->loses[peer][leader] = LOSES_NOTHING;
+    rig_run(500);
+}
+
+START_TEST(a_request_that_two_leaders_did_not_survive_is_not_retried)
+{
+    for (uint64_t conn = 1; conn <= 3; conn++)
+        rig_log_in(HOME, conn, ROLE_PUBLISHER);
+    rig->loses_requests = true;
+    rig_send(HOME, rig_message(1, "a"));
+    replace_leader(OLD, LOSES_NOTHING);
+    rig_send(HOME, rig_message(2, "b"));
+    expect_reported(HOME, "");
+    replace_leader(OTHER, LOSES_NOTHING);
+    rig->loses_requests = false;
+    rig_run(500);
+    expect_reported(HOME, "1:close 2:ok");
+    ck_assert_uint_eq(rig_queue(OLD)->counts.messages, 1);
+    rig_publish(HOME, 3, "c");
+}
+END_TEST
+
+START_TEST(a_leader_that_never_got_a_request_does_not_count_against_it)
+{
+    rig_log_in(HOME, 1, ROLE_PUBLISHER);
+    rig_send(HOME, rig_message(1, "a"));
+    replace_leader(OLD, LOSES_CHANNEL);
+    expect_reported(HOME, "");
+    replace_leader(OTHER, LOSES_NOTHING);
+    expect_reported(HOME, "1:ok");
+}
+END_TEST
+
+START_TEST(a_long_poll_survives_many_failed_leaders)
+{
+    rig_send(HOME, rig_receive(1));
+    expect_reported(HOME, "");
+    for (int i = 0; i < 5; i++)
+        replace_leader(i % 2 == 0 ? OLD : OTHER, LOSES_NOTHING);
+    rig_publish(OTHER, 9, "a");
+    expect_reported(HOME, "1:got(a)");
+}
+END_TEST
+
+START_TEST(a_request_survives_many_planned_transfers)
+{
+    rig_log_in(HOME, 1, ROLE_PUBLISHER);
+    rig->loses_requests = true;
+    rig->three.only_candidate = 0;
+    rig_send(HOME, rig_message(1, "a"));
+    for (int i = 0; i < 5; i++) {
+        ck_assert_int_eq(replica_transfer(rig_replica(i % 2 == 0 ? OLD : OTHER),
+                                          i % 2 == 0 ? OTHER : OLD, rig->three.now_ms),
+                         ST_OK);
+        rig_run(500);
+    }
+    rig->loses_requests = false;
+    rig_run(500);
+    expect_reported(HOME, "1:ok");
+}
+END_TEST
+
 Suite *
 failover_suite(void)
 {
@@ -512,6 +588,10 @@ failover_suite(void)
     /* In these tests, the clients' node cannot or must not be elected. */
     tcase_add_test(t, a_request_whose_reply_awaits_a_body_is_retried_unchanged);
     tcase_add_test(t, a_notification_listener_whose_slot_was_taken_is_closed);
+    tcase_add_test(t, a_request_that_two_leaders_did_not_survive_is_not_retried);
+    tcase_add_test(t, a_leader_that_never_got_a_request_does_not_count_against_it);
+    tcase_add_test(t, a_long_poll_survives_many_failed_leaders);
+    tcase_add_test(t, a_request_survives_many_planned_transfers);
     suite_add_tcase(s, t);
     return s;
 }

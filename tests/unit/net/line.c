@@ -28,7 +28,7 @@ static void
 subscribe(struct stream *s, struct slice queue)
 {
     struct line *l = s->state;
-    uint32_t number;
+    uint64_t number;
     if (l->count == SUBSCRIBERS_MAX || s->ops->find_queue(s, queue, &number) != ST_OK) {
         s->ending = ENDING_REFUSED;
         return;

@@ -344,6 +344,20 @@ START_TEST(only_a_silent_consumer_in_extended_mode_times_out)
 }
 END_TEST
 
+START_TEST(connection_ids_wrap_within_their_thread_and_skip_open_connections)
+{
+    static struct worker w;
+    static struct conn c;
+    const uint64_t base = UINT64_C(1) << WORKER_SHIFT;
+    w.next_conn = 2 * base - 2;
+    c.stream.number = base + 1;
+    map_insert(&w.by_number, &c.in_map, map_hash_u64(c.stream.number));
+    ck_assert_uint_eq(worker_next_conn_id(&w), 2 * base - 1);
+    ck_assert_uint_eq(worker_next_conn_id(&w), base + 2);
+    map_fini(&w.by_number);
+}
+END_TEST
+
 Suite *
 suite_limits(void)
 {
@@ -368,6 +382,10 @@ suite_limits(void)
     tcase_add_test(t, new_size_limit_applies_to_open_connections);
     tcase_add_test(t, invalid_frames_close_with_the_matching_code);
     tcase_add_test(t, invalid_compressed_data_closes_with_1011);
+    suite_add_tcase(s, t);
+    t = tcase_create("ids");
+    tcase_add_test(t,
+                   connection_ids_wrap_within_their_thread_and_skip_open_connections);
     suite_add_tcase(s, t);
     return s;
 }

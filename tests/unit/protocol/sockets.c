@@ -13,7 +13,7 @@ sockets_of(struct stream *s)
 }
 
 static enum status
-find_queue(struct stream *s, struct slice name, uint32_t *ret_number)
+find_queue(struct stream *s, struct slice name, uint64_t *ret_number)
 {
     if (!slice_equal(name, slice_from_text("demo")))
         return ST_NOTFOUND;

@@ -405,7 +405,7 @@ act_rare(struct rig *rig, struct queue *q)
         return;
     }
     if (choice == 0 && rig->a->queue_count < 3) {
-        (void)snprintf(name, sizeof name, "q%u", rig->a->next_queue);
+        (void)snprintf(name, sizeof name, "q%u", (unsigned)rig->a->next_queue);
         rig_queue(rig, name, MAX_TASKS);
     } else if (choice == 1 && rig->a->queue_count > 1) {
         record.type = RECORD_QUEUE_DELETE;

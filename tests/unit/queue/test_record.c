@@ -1,6 +1,7 @@
 /* Tests that every record (queue/record.h) survives encoding and decoding, and that
  * invalid input is rejected. */
 #include "queue/record.h"
+#include "queue/record_check.h"
 
 #include "base/crc32c.h"
 #include "queue/record_skip.h"
@@ -278,21 +279,15 @@ START_TEST(values_out_of_range_are_refused)
 }
 END_TEST
 
-/* A queue cannot have the id UINT32_MAX, because the state's counter for the next queue
+/* A queue cannot have the id QUEUE_NUMBER_LIMIT, because the state's counter for the next queue
  * id would overflow. */
 START_TEST(the_highest_queue_id_is_rejected_for_a_new_queue)
 {
-    for (uint32_t number = UINT32_MAX - 1; number != 0; number++) {
-        struct record record = rig_sample(RECORD_QUEUE_CREATE);
-        enum status wanted = number == UINT32_MAX ? ST_CORRUPT : ST_NOTFOUND;
-        struct bytes out = {0};
-        uint32_t count;
-        entry_begin(&out, 5);
-        entry_add(&out, &record);
-        put_u32(out.data + ENTRY_HEADER_BYTES + RECORD_HEADER_BYTES, number);
-        ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), wanted);
-        bytes_fini(&out);
-    }
+    struct record record = rig_sample(RECORD_QUEUE_CREATE);
+    record.queue = QUEUE_NUMBER_LIMIT - 1;
+    ck_assert(record_decodes(&record));
+    record.queue++;
+    ck_assert(!record_decodes(&record));
 }
 END_TEST
 

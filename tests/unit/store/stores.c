@@ -210,7 +210,7 @@ stores_commit(struct stores *t, const struct record *record)
 }
 
 void
-stores_publish(struct stores *t, uint32_t topic, size_t body_bytes)
+stores_publish(struct stores *t, uint64_t topic, size_t body_bytes)
 {
     const struct queue *q = state_queue(t->state, topic);
     struct record record = {.type = RECORD_PUBLISH, .queue = topic};
@@ -232,7 +232,7 @@ stores_publish(struct stores *t, uint32_t topic, size_t body_bytes)
 }
 
 struct listed_segment
-stores_segment(const struct stores *t, uint32_t topic, uint32_t i)
+stores_segment(const struct stores *t, uint64_t topic, uint32_t i)
 {
     const struct queue *q = state_queue(t->state, topic);
     return archive_listed(q, &q->topic->segments[i]);

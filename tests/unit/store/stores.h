@@ -57,7 +57,7 @@ void stores_fini(struct stores *t);
 void stores_commit(struct stores *t, const struct record *record);
 
 /* Commits one entry that publishes a message to the topic. */
-void stores_publish(struct stores *t, uint32_t topic, size_t body_bytes);
+void stores_publish(struct stores *t, uint64_t topic, size_t body_bytes);
 
 /* Sends each archive store the manifests, advances time by ms, and collects each store's
  * status. */
@@ -65,7 +65,7 @@ void stores_run(struct stores *t, uint64_t ms);
 
 /* Returns segment i of the topic's manifest, where 0 is the oldest. */
 struct listed_segment
-stores_segment(const struct stores *t, uint32_t topic, uint32_t i);
+stores_segment(const struct stores *t, uint64_t topic, uint32_t i);
 
 /* Starts or restarts the node's store and resets its I/O counters. */
 void store_node_start(struct store_node *n);

@@ -1,0 +1,41 @@
+/* Keeps a JMS subscriber from blocking a topic that has no archive. Leader only, core thread only.
+ *
+ * A JMS subscriber needs only the consume permission, so the publishers must not depend on it. If it
+ * is full, it falls behind as it would on a topic with an archive. The topic then archives its
+ * messages until all subscribers have caught up. That temporary archive is the topic's overflow.
+ *
+ * The overflow can use a quarter of the disk. A subscriber that is
+ * further behind misses the oldest messages, which are counted and reported (broker/backfill.h). */
+#ifndef HF_BROKER_OVERFLOW_H
+#define HF_BROKER_OVERFLOW_H
+
+#include "base/reserved_name.h"
+#include "queue/model.h"
+#include "queue/subscription.h"
+
+struct broker;
+
+/* Returns true if the subscription uses the overflow when it falls behind. A temporary topic has no
+ * overflow, because it belongs to the connection of its subscribers. */
+static inline bool
+overflow_serves(const struct subscription *sub)
+{
+    return sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 &&
+           name_is_subscriber(sub->fields.queue) && !sub->fields.position.is_paused &&
+           !name_is_reserved(slice_from_text(sub->topic->name));
+}
+
+/* Returns true if a subscriber that the overflow serves must use it because of the size of its queue.
+ * The overflow stores a message once for all subscribers. A subscriber with a waiting consumer is
+ * exempt, so that delayed messages and dead letters cannot stop it. */
+bool overflow_replaces_backlog(const struct broker *b, const struct subscription *sub);
+
+/* Returns the first archive position that a subscriber has yet to read from the overflow, or
+ * TOPIC_NOT_NEEDED. */
+uint64_t overflow_needed_from(const struct queue *topic);
+
+/* Returns the current size limit of the topic's archive or overflow. Returns 0 if new messages
+ * need not be archived. */
+uint64_t overflow_archive_max_bytes(const struct broker *b, const struct queue *topic);
+
+#endif

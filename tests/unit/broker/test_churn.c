@@ -1,0 +1,199 @@
+/* Tests the bounds on what grows with time or churn (docs/internals/bounds.md). */
+#include "tests/unit/broker/news.h"
+#include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/tenant_helpers.h"
+
+#include "broker/change_rate.h"
+#include "broker/internal.h"
+#include "broker/link.h"
+#include "broker/metadata.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define VALUE_BYTES 4000
+#define DISK_BYTES  (16 << 20)
+#define DURABLE     DURABLE_PREFIX "app.d"
+
+static struct news n;
+
+static void
+setup(void)
+{
+    news_begin(&n);
+}
+
+static void
+teardown(void)
+{
+    fixture_end(&n.w);
+}
+
+/* Makes a change of about VALUE_BYTES to a subscription or a policy, and returns the result code. */
+static unsigned
+change_as(const char *key, bool is_subscription)
+{
+    static uint8_t text[VALUE_BYTES];
+    struct slice value =
+        slice_of(memset(text, text[0] == 'a' ? 'b' : 'a', sizeof text), sizeof text);
+    struct bytes changes = {0};
+    struct bytes map = {0};
+    tenant_act_as(&n.w, key);
+    if (is_subscription)
+        return broker_set_subscription(n.w.b, news_subscription(&n, "demo"),
+                                       &(struct subscription_options){.notes = value});
+    metadata_put_change(&changes, METADATA_SET, METADATA_ATTRIBUTE,
+                        slice_from_text(METADATA_POLICY), value);
+    unsigned code = broker_metadata_prepare(n.w.b, news_queue(&n, "demo"),
+                                            slice_of(changes.data, changes.size), &map);
+    bytes_fini(&changes);
+    bytes_fini(&map);
+    return code;
+}
+
+START_TEST(a_flood_of_changes_throttles_only_its_tenant)
+{
+    const unsigned burst = CHANGE_BURST_BYTES / (VALUE_BYTES + CHANGE_FIXED_BYTES);
+    unsigned count = 0;
+    tenant_set_key(&n.w, "flood", QUOTA_AUTO);
+    tenant_set_key(&n.w, "quiet", QUOTA_AUTO);
+    while (change_as("flood", _i) == 0)
+        ck_assert_uint_le(++count, burst);
+    ck_assert_uint_gt(count, burst * 99 / 100);
+    ck_assert_uint_eq(change_as("flood", _i), FAILURE_CHANGE_RATE);
+    ck_assert_uint_eq(change_as("quiet", _i), 0);
+    ck_assert_uint_eq(change_as(NULL, _i), 0);
+    world_commit(&n.w);
+    world_tick(&n.w, 5);
+    ck_assert_uint_eq(change_as("flood", _i), 0);
+}
+END_TEST
+
+/* Leaves "news" without an archive, and with only a JMS subscriber that holds two messages. */
+static void
+subscribe_without_archive(void)
+{
+    struct slice name = slice_from_text(DURABLE);
+    broker_unbind(n.w.b, news_subscription(&n, "demo"));
+    news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 0);
+    ck_assert_uint_eq(link_create(n.w.b, name, 0, news_queue(&n, "news")), 0);
+    ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, "news"), name,
+                                  &(struct subscription_options){.form = FORM_NATIVE},
+                                  0),
+                      0);
+    news_set(&n, DURABLE, SETTING_MAX_MESSAGES, 2);
+}
+
+static uint64_t
+archive_bytes(void)
+{
+    return topic_archive_bytes(news_queue(&n, "news")->topic);
+}
+
+START_TEST(a_full_subscriber_catches_up_from_the_overflow)
+{
+    subscribe_without_archive();
+    for (uint64_t held = 0; held < 30; held += 10) {
+        news_set(&n, DURABLE, SETTING_MAX_MESSAGES, held + 2);
+        news_publish_many(&n, 2);
+        ck_assert_uint_eq(archive_bytes(), 0);
+        news_publish_many(&n, 4);
+        (void)news_check_snapshot(&n);
+        world_fail_over(&n.w);
+        news_advance(&n, 250);
+        news_publish_many(&n, 4);
+        news_set(&n, DURABLE, SETTING_MAX_MESSAGES, 100);
+        news_advance(&n, 250);
+        ck_assert_uint_eq(news_queue(&n, DURABLE)->counts.messages, held + 10);
+        ck_assert_uint_eq(news_subscription(&n, DURABLE)->fields.position.missed, 0);
+        ck_assert_uint_eq(archive_bytes(), 0);
+    }
+}
+END_TEST
+
+START_TEST(a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted)
+{
+    const unsigned count = 2 * DISK_BYTES / 60000;
+    subscribe_without_archive();
+    news_set(&n, DURABLE, SETTING_MAX_MESSAGES, count);
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        broker_set_free_space(n.w.b, kind,
+                              (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+    for (unsigned i = 0; i < count; i++) {
+        ck_assert_uint_eq(news_publish(&n, "", "", 60000), 0);
+        news_advance(&n, 1);
+        ck_assert_uint_le(archive_bytes(), DISK_BYTES / 4);
+    }
+    broker_set_free_space(n.w.b, STORE_BACKLOG, (struct disk_space){0});
+    news_advance(&n, 100);
+    uint64_t held = news_queue(&n, DURABLE)->counts.messages;
+    ck_assert_uint_gt(held, count / 10);
+    ck_assert_uint_eq(news_subscription(&n, DURABLE)->fields.position.missed,
+                      count - held);
+}
+END_TEST
+
+START_TEST(an_archive_manifest_counts_as_memory_and_shrinks)
+{
+    broker_unbind(n.w.b, news_subscription(&n, "demo"));
+    news_advance(&n, 1);
+    uint64_t before = memory_used_bytes(n.w.b);
+    for (int hour = 0; hour < 100; hour++) {
+        news_publish_many(&n, 1);
+        world_tick(&n.w, HOUR_MS);
+    }
+    (void)news_check_snapshot(&n);
+    ck_assert_uint_eq(memory_used_bytes(n.w.b) - before,
+                      100 * ARCHIVE_SEGMENT_COST_BYTES);
+    world_tick(&n.w, 8 * DAY_MS);
+    news_advance(&n, 10);
+    ck_assert_uint_eq(memory_used_bytes(n.w.b), before);
+    ck_assert_uint_le(news_queue(&n, "news")->topic->capacity, 4);
+}
+END_TEST
+
+START_TEST(a_topic_frees_the_slots_of_deleted_subscriptions)
+{
+    const struct queue *q = news_queue(&n, "news");
+    for (int i = 0; i < 200; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "q%d", i);
+        ck_assert_uint_eq(
+            broker_bind(n.w.b, q, slice_from_text(name),
+                        &(struct subscription_options){.outlives_queue = true}, 0),
+            0);
+    }
+    while (q->topic->subscription_count > 0)
+        broker_unbind(n.w.b, q->topic->subscriptions[0]);
+    ck_assert_uint_le(q->topic->subscription_capacity, 8);
+}
+END_TEST
+
+START_TEST(a_delivery_count_does_not_wrap_around)
+{
+    news_set(&n, "demo", SETTING_MAX_DELIVERIES, 0);
+    struct uuid id = send_text(&n.w, "a", 0);
+    struct queue *q = world_queue(&n.w);
+    queue_message(q, &id)->deliveries = UINT32_MAX;
+    queue_message(state_queue(n.w.other, q->number), &id)->deliveries = UINT32_MAX;
+    ck_assert_uint_eq(receive(&n.w).lease, 1);
+    ck_assert_uint_eq(queue_message(q, &id)->deliveries, UINT32_MAX);
+}
+END_TEST
+
+Suite *
+suite_churn(void)
+{
+    Suite *suite = suite_create("churn");
+    TCase *tc = tcase_create("churn");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_loop_test(tc, a_flood_of_changes_throttles_only_its_tenant, 0, 2);
+    tcase_add_test(tc, a_full_subscriber_catches_up_from_the_overflow);
+    tcase_add_test(tc,
+                   a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted);
+    tcase_add_test(tc, an_archive_manifest_counts_as_memory_and_shrinks);
+    tcase_add_test(tc, a_topic_frees_the_slots_of_deleted_subscriptions);
+    tcase_add_test(tc, a_delivery_count_does_not_wrap_around);
+    suite_add_tcase(suite, tc);
+    return suite;
+}
