@@ -21,6 +21,7 @@
 #include "broker/internal.h"
 #include "broker/overflow.h"
 #include "broker/storage_quota.h"
+#include "broker/subscriber.h"
 #include "broker/subscription_budget.h"
 #include "broker/task.h"
 #include "queue/backlog.h"
@@ -391,10 +392,12 @@ passes_filter(struct backfill *f,
     struct subscription *sub = step->sub;
     if (sub->fields.options.language == FILTER_NONE)
         return true;
-    struct labels labels = envelope_read(publish->envelope).labels;
+    struct envelope envelope = envelope_read(publish->envelope);
+    if (subscriber_rejects_container(sub, &envelope.container))
+        return false;
     struct message_source source = {
-        .kind = labels.kind,
-        .subject = labels.subject,
+        .kind = envelope.labels.kind,
+        .subject = envelope.labels.subject,
         .body = publish->body,
         .attributes = publish->attributes,
         .body_type = publish->fields.type,

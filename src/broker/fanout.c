@@ -199,8 +199,7 @@ fanout_charge(const struct broker *b,
         pageable += q != NULL && !q->is_dedicated;
     }
     charge.resident_bytes += copies * message_max_cost_bytes(0, true) + ENVELOPE_BYTES +
-                             ENVELOPE_ORIGIN_BYTES + STORED_NAME_BYTES +
-                             ARCHIVE_SEGMENT_COST_BYTES;
+                             STORED_NAME_BYTES + ARCHIVE_SEGMENT_COST_BYTES;
     charge.stored_bytes += excess_u64(copies, 1) * MESSAGE_COST_BYTES +
                            excess_u64(pageable, 1) * publish->body->size;
     return charge;
@@ -321,19 +320,6 @@ add_matches(struct broker *b, struct leader_queue *lq)
     batch_add(b, lq, &record);
 }
 
-static struct slice
-write_envelope(uint8_t out[ENVELOPE_BYTES],
-               uint64_t sequence,
-               const struct labels *labels)
-{
-    put_u64(out, sequence);
-    out[ENVELOPE_HEADER_BYTES - 1] = (uint8_t)labels->kind.size;
-    uint8_t *end =
-        mempcpy(out + ENVELOPE_HEADER_BYTES, labels->kind.data, labels->kind.size);
-    end = mempcpy(end, labels->subject.data, labels->subject.size);
-    return slice_of(out, (size_t)(end - out));
-}
-
 void
 fanout_publish(struct broker *b,
                struct leader_queue *lq,
@@ -361,7 +347,9 @@ fanout_publish(struct broker *b,
         (void)match_filters(b, lq, body, &p->fields, labels);
     lq->matched_body = NULL;
     p->order = leave_full_ones_behind(b, lq, &p->fields);
-    p->envelope = write_envelope(envelope, t->end.sequence, labels);
+    p->envelope =
+        envelope_write(envelope, t->end.sequence, labels,
+                       subscriber_container_to_archive(b, q), slice_from_text(""));
     p->fields.envelope_size = (uint16_t)p->envelope.size;
     uint64_t max_bytes = overflow_archive_max_bytes(b, q);
     p->location = topic_next_location_within(t, max_bytes, p->fields.received_ms);

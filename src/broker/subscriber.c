@@ -12,6 +12,7 @@
 #include "broker/temporary.h"
 #include "broker/topics.h"
 #include "queue/access.h"
+#include "queue/topic.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -29,17 +30,47 @@ no_local_notes(const struct uuid *container, char notes[NO_LOCAL_BYTES])
     return slice_of(notes, NO_LOCAL_BYTES);
 }
 
+static bool
+is_no_local(const struct subscription *sub)
+{
+    return sub->fields.options.notes.size == NO_LOCAL_BYTES &&
+           name_is_subscriber(sub->fields.queue);
+}
+
+/* Returns the container from which the current request comes, or NULL. */
+static const struct uuid *
+current_container(const struct broker *b)
+{
+    const struct rpc_msg *from = b->batches.current_request.rpc;
+    return from == NULL
+               ? NULL
+               : connection_container(b, connection_id(b, from->origin, from->conn));
+}
+
+bool
+subscriber_rejects_container(const struct subscription *sub,
+                             const struct uuid *container)
+{
+    char notes[NO_LOCAL_BYTES];
+    return container != NULL && is_no_local(sub) &&
+           slice_equal(sub->fields.options.notes, no_local_notes(container, notes));
+}
+
 bool
 subscriber_rejects_publisher(const struct broker *b, const struct subscription *sub)
 {
-    const struct rpc_msg *from = b->batches.current_request.rpc;
-    char notes[NO_LOCAL_BYTES];
-    if (from == NULL || !name_is_subscriber(sub->fields.queue))
-        return false;
-    const struct uuid *container =
-        connection_container(b, connection_id(b, from->origin, from->conn));
-    return container != NULL &&
-           slice_equal(sub->fields.options.notes, no_local_notes(container, notes));
+    return is_no_local(sub) && subscriber_rejects_container(sub, current_container(b));
+}
+
+const struct uuid *
+subscriber_container_to_archive(const struct broker *b, const struct queue *topic)
+{
+    const struct topic *t = topic->topic;
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        if (t->subscriptions[i]->fields.position.is_behind &&
+            is_no_local(t->subscriptions[i]))
+            return current_container(b);
+    return NULL;
 }
 
 /* The leader checks no-local only while it evaluates a subscription's filter. A

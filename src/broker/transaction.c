@@ -207,7 +207,8 @@ is_small_enough(const struct commit *x)
         if (lq != NULL && lq->queue->topic == NULL)
             continue;
         /* A topic message also has an envelope, and may cause a TOPIC_TRIM record. */
-        size_bytes += ENVELOPE_HEADER_BYTES + BATCH_RECORD_FIXED_BYTES;
+        size_bytes +=
+            ENVELOPE_HEADER_BYTES + ENVELOPE_ORIGIN_BYTES + BATCH_RECORD_FIXED_BYTES;
         if (lq == NULL)
             continue;
         size_bytes += fanout_max_bytes(lq->queue, 1) - fanout_max_bytes(lq->queue, 0);

@@ -8,7 +8,10 @@
  *
  * The origin is what an SNS notification needs in addition: the 16-byte id that the publisher
  * received, the u16 size of the topic's name, and that name. Each node adds the origin when
- * it copies a message to a subscription with FORM_SNS, so a PUBLISH record never has one.
+ * it copies a message to a subscription with FORM_SNS.
+ *
+ * A PUBLISH record can have only an origin without a name. Its id is then the digest of the
+ * publisher's container, for the no-local filter of a subscriber that is behind (broker/subscriber.h).
  *
  * This header contains only plain data, so src/rpc and the protocols may include it. */
 #ifndef HF_QUEUE_ENVELOPE_H
@@ -19,8 +22,12 @@
 #include "encoding/label.h"
 #include "queue/message_fields.h"
 
+#include <string.h>
+
 #define ENVELOPE_HEADER_BYTES 9
-#define ENVELOPE_BYTES        (ENVELOPE_HEADER_BYTES + LIMIT_KIND_BYTES + LIMIT_PATH_BYTES)
+#define ENVELOPE_BYTES                                                                 \
+    (ENVELOPE_HEADER_BYTES + ENVELOPE_ORIGIN_BYTES + LIMIT_KIND_BYTES +                \
+     LIMIT_PATH_BYTES)
 #define ENVELOPE_HAS_ORIGIN   0x80
 /* The size of an origin without the topic's name. */
 #define ENVELOPE_ORIGIN_BYTES (UUID_SIZE + 2)
@@ -44,8 +51,11 @@ struct envelope {
     /* The topic's name without TOPIC_NAME_PREFIX, or empty if the envelope has no origin.
      * A message with FORM_SNS always has an origin. */
     struct slice topic;
-    struct uuid
-        publish_id; /* The id that the publisher received. Valid if `topic` is set. */
+    union {
+        struct uuid
+            publish_id; /* If `topic` is set: the id that the publisher received. */
+        struct uuid container; /* Otherwise: the publisher's container, or zero. */
+    };
 };
 
 static inline bool
@@ -72,6 +82,29 @@ envelope_read(struct slice bytes)
     envelope.labels.kind = read_slice(&r, kind_size & (ENVELOPE_HAS_ORIGIN - 1));
     envelope.labels.subject = read_slice(&r, reader_left(&r));
     return r.bad ? (struct envelope){.sequence = 0} : envelope;
+}
+
+/* Encodes an envelope into `out`, which needs ENVELOPE_BYTES plus the size of the topic's name. The
+ * envelope has an origin if origin_id is not NULL. */
+static inline struct slice
+envelope_write(uint8_t *out,
+               uint64_t sequence,
+               const struct labels *labels,
+               const struct uuid *origin_id,
+               struct slice topic)
+{
+    uint8_t *end = out + ENVELOPE_HEADER_BYTES;
+    put_u64(out, sequence);
+    end[-1] = (uint8_t)labels->kind.size;
+    if (origin_id != NULL) {
+        end[-1] |= ENVELOPE_HAS_ORIGIN;
+        end = mempcpy(end, origin_id->b, UUID_SIZE);
+        put_u16(end, (uint16_t)topic.size);
+        end = mempcpy(end + 2, topic.data, topic.size);
+    }
+    end = mempcpy(end, labels->kind.data, labels->kind.size);
+    end = mempcpy(end, labels->subject.data, labels->subject.size);
+    return slice_of(out, (size_t)(end - out));
 }
 
 /* Decodes the envelope at the end of `body`, which holds a message's body, key,

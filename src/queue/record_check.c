@@ -60,14 +60,13 @@ record_envelope_is_valid(struct slice envelope, const struct message_fields *fie
            (read.topic.size > 0 || fields->form != FORM_SNS);
 }
 
-/* Returns true if the envelope of a PUBLISH record has no origin and the message has
- * FORM_NATIVE. Only the copies of a topic message can have an origin or another form. */
+/* Returns true if the envelope of a PUBLISH record names no topic and the message has
+ * FORM_NATIVE. Only the copies of a topic message can have a name or another form. */
 static bool
 is_original(const struct record_publish *publish)
 {
     return publish->fields.form == FORM_NATIVE &&
-           (publish->envelope.data[ENVELOPE_HEADER_BYTES - 1] & ENVELOPE_HAS_ORIGIN) ==
-               0;
+           envelope_read(publish->envelope).topic.size == 0;
 }
 
 bool

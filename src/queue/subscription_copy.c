@@ -15,8 +15,7 @@
 
 #include <assert.h>
 
-#define ORIGIN_ENVELOPE_BYTES                                                          \
-    (ENVELOPE_BYTES + ENVELOPE_ORIGIN_BYTES + STORED_NAME_BYTES)
+#define ORIGIN_ENVELOPE_BYTES (ENVELOPE_BYTES + STORED_NAME_BYTES)
 
 struct queue *
 subscription_destination(const struct state *s, const struct subscription *sub)
@@ -52,15 +51,9 @@ add_origin(struct record_publish *publish,
            uint8_t out[ORIGIN_ENVELOPE_BYTES])
 {
     struct slice name = name_plain(slice_from_text(topic->name));
-    struct slice old = publish->envelope;
-    uint8_t *end = mempcpy(out, old.data, ENVELOPE_HEADER_BYTES);
-    end[-1] |= ENVELOPE_HAS_ORIGIN;
-    end = mempcpy(end, publish->id.b, UUID_SIZE);
-    put_u16(end, (uint16_t)name.size);
-    end = mempcpy(end + 2, name.data, name.size);
-    end = mempcpy(end, old.data + ENVELOPE_HEADER_BYTES,
-                  old.size - ENVELOPE_HEADER_BYTES);
-    publish->envelope = slice_of(out, (size_t)(end - out));
+    struct envelope old = envelope_read(publish->envelope);
+    publish->envelope =
+        envelope_write(out, old.sequence, &old.labels, &publish->id, name);
     publish->fields.envelope_size = (uint16_t)publish->envelope.size;
 }
 

@@ -271,6 +271,22 @@ for (const [name, archiveBytes] of [["news12", 1 << 30], ["news13", 0]]) {
   });
 }
 
+test("no-local applies to the messages that a subscriber reads from the overflow", async () => {
+  const [local, remote] = [await open({ key: alice }), await open({ key: bob })];
+  ctl("topic", "create", "news14", "archive-max-bytes=0", "max-messages=1");
+  const [foreign, all] = [await subscribe(local, "news14", { filter: NO_LOCAL }), await subscribe(local, "news14")];
+  await publish(remote, topic("news14"), "1", "2");
+  await publish(local, topic("news14"), "own");
+  await publish(remote, topic("news14"), "3");
+  for (const [subscriber, bodies] of [[foreign, ["1", "2", "3"]], [all, ["1", "2", "own", "3"]]]) {
+    for (const body of bodies) {
+      const message = await subscriber.receive();
+      assert.equal(message.body, body);
+      message.delivery.accept();
+    }
+  }
+});
+
 // --- Client ids and failures ---
 
 test("a client id is unique in the cluster for one access key", async () => {
