@@ -21,7 +21,7 @@ static inline bool
 overflow_serves(const struct subscription *sub)
 {
     return sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 &&
-           name_is_subscriber(sub->fields.queue) && !sub->fields.position.is_paused &&
+           name_is_subscriber(sub->fields.queue) &&
            !name_is_reserved(slice_from_text(sub->topic->name));
 }
 

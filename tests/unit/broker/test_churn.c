@@ -111,6 +111,19 @@ START_TEST(a_full_subscriber_catches_up_from_the_overflow)
 }
 END_TEST
 
+START_TEST(pausing_a_subscriber_keeps_its_overflow)
+{
+    subscribe_without_archive();
+    news_publish_many(&n, 6);
+    broker_set_paused(n.w.b, news_subscription(&n, DURABLE), true);
+    news_publish_many(&n, 1);
+    news_set(&n, DURABLE, SETTING_MAX_MESSAGES, 100);
+    broker_set_paused(n.w.b, news_subscription(&n, DURABLE), false);
+    news_advance(&n, 250);
+    ck_assert_uint_eq(news_queue(&n, DURABLE)->counts.messages, 7);
+}
+END_TEST
+
 START_TEST(a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted)
 {
     const unsigned count = 2 * DISK_BYTES / 60000;
@@ -191,6 +204,7 @@ suite_churn(void)
     tcase_add_test(tc, a_full_subscriber_catches_up_from_the_overflow);
     tcase_add_test(tc,
                    a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted);
+    tcase_add_test(tc, pausing_a_subscriber_keeps_its_overflow);
     tcase_add_test(tc, an_archive_manifest_counts_as_memory_and_shrinks);
     tcase_add_test(tc, a_topic_frees_the_slots_of_deleted_subscriptions);
     tcase_add_test(tc, a_delivery_count_does_not_wrap_around);
