@@ -287,6 +287,22 @@ test("no-local applies to the messages that a subscriber reads from the overflow
   }
 });
 
+test("a default backup includes overflows, but no archives", async () => {
+  const connection = await open({ key: alice, container_id: "saved" });
+  for (const [name, archiveBytes] of [["news15", 0], ["news16", 1 << 30]]) {
+    ctl("topic", "create", name, `archive-max-bytes=${archiveBytes}`, "max-messages=1");
+    await detach(await durable(connection, name, name));
+    await publish(connection, topic(name), "1", "2", "3");
+  }
+  const file = `${cluster.dir}/overflow.backup`;
+  for (const options of [["--no-secrets"], []]) {
+    const { queues } = ctl("backup", file, "--yes", ...options);
+    assert.deepEqual(["news15", "news16"].map((name) => queues.find((q) => q.queue === `topics/${name}`).archive_bytes > 0), [true, false]);
+  }
+  ctl("topic", "delete", "news15", "--yes");
+  ctl("topic", "restore", "news15", file);
+});
+
 // --- Client ids and failures ---
 
 test("a client id is unique in the cluster for one access key", async () => {

@@ -206,6 +206,10 @@ static bool
 is_in_scope(const struct archive_scan *t, const struct listed_segment *s)
 {
     const struct archive_scope *scope = &t->scope;
+    const struct queue *topic =
+        state_queue(replica_state(t->node->replica), s->name.queue);
+    if (scope->is_overflow_only && topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
+        return false;
     return (scope->topic == 0 || scope->topic == s->name.queue) &&
            (scope->subscriber == 0 || is_bound(replica_state(t->node->replica),
                                                scope->subscriber, s->name.queue)) &&

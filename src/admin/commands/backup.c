@@ -28,6 +28,7 @@
 #include "broker/audit.h"
 #include "broker/fence.h"
 #include "queue/snapshot_scan.h"
+#include "queue/topic.h"
 #include "raft/disk/snapshot_read.h"
 #include "replica/backlog_pins.h"
 #include "replica/storage.h"
@@ -214,6 +215,20 @@ end(struct backup *b)
     return command;
 }
 
+/* Returns true if a topic has an overflow (broker/overflow.h). It holds the only copy of undelivered
+ * messages, so holdfastctl appends it to every backup. */
+static bool
+has_overflow(const struct state *s)
+{
+    LIST_FOREACH (node, &s->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (q->topic != NULL && q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 &&
+            topic_archive_bytes(q->topic) > 0)
+            return true;
+    }
+    return false;
+}
+
 static void
 begin_stream(struct backup *b)
 {
@@ -234,6 +249,8 @@ begin_stream(struct backup *b)
     json_put_u64(&w, "index", meta->index);
     json_put_u64(&w, "term", meta->term);
     json_put_u64(&w, "time_ms", b->time_ms);
+    if (has_overflow(replica_state(b->node->replica)))
+        json_put_bool(&w, "overflow", true);
     json_object_end(&w);
     command_done(end(b));
 }

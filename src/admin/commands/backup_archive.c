@@ -12,6 +12,8 @@
 #include "replica/storage.h"
 #include "store/disk/dir.h"
 
+#include <string.h>
+
 struct source {
     struct node *node;
     struct backup_section section;
@@ -95,7 +97,8 @@ static void
 announced_cb(void *ctx, struct command *reply)
 {
     struct command *command = ctx;
-    struct archive_scope scope = {.topic = 0};
+    struct archive_scope scope = {.is_overflow_only =
+                                      strcmp(command->argv[1], "overflow") == 0};
     if (reply->exit != EXIT_DONE) {
         command_fail(command, reply->exit, "%.*s", (int)reply->text.size,
                      (const char *)reply->text.data);

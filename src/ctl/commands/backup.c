@@ -43,6 +43,7 @@ struct download {
     struct control_reply reply;
     struct progress progress;
     int64_t node; /* The id of the node that replied first, or 0 if it is unknown. */
+    bool has_overflow; /* True if the node has reported a topic with an overflow. */
 };
 
 /* --- reading from the node --- */
@@ -205,7 +206,7 @@ receive_end(struct download *d)
 }
 
 /* Checks that the state and the archives come from the same node. One host name may
- * resolve to several nodes, and another node may lack the newest segments. */
+ * resolve to several nodes, and another node may lack the newest segments. Also sets d->has_overflow. */
 static enum ctl_exit
 check_node(struct download *d)
 {
@@ -215,6 +216,7 @@ check_node(struct download *d)
     (void)json_parse(&o, slice_of(d->reply.json.data, d->reply.json.size));
     const struct json_member *m = json_find(&o, "node");
     bool is_known = m != NULL && json_integer(m->value, &node) == ST_OK;
+    d->has_overflow |= json_find(&o, "overflow") != NULL;
     json_object_fini(&o);
     if (is_known && d->node != 0 && node != d->node)
         return ctl_fail(d->o, CTL_FAILED,
@@ -244,6 +246,16 @@ download(struct download *d, const char *const words[2])
     return code == CTL_DONE ? receive_end(d) : code;
 }
 
+static enum ctl_exit
+download_archive_section(struct download *d)
+{
+    ctl_progress_begin(&d->progress, "archives", PROGRESS_BYTES);
+    enum ctl_exit code = download(
+        d, (const char *[]){"backup", d->o->has_archive ? "archive" : "overflow"});
+    ctl_progress_end(&d->progress);
+    return code;
+}
+
 /* Appends the archives to the backup. The file is reopened because filter_backup() may
  * have replaced it. */
 static enum ctl_exit
@@ -256,9 +268,7 @@ download_archives(struct download *d)
         /* Lock the reopened file. If it was not replaced, this process has locked it
          * already and the call fails harmlessly. */
         (void)flock(d->fd, LOCK_EX | LOCK_NB);
-        ctl_progress_begin(&d->progress, "archives", PROGRESS_BYTES);
-        code = download(d, (const char *[]){"backup", "archive"});
-        ctl_progress_end(&d->progress);
+        code = download_archive_section(d);
         (void)close(d->fd);
     }
     d->fd = locked;
@@ -330,7 +340,7 @@ finish(struct download *d)
                                NULL};
     bool is_part = d->o->queue != NULL || d->o->has_no_secrets;
     enum ctl_exit code = is_part ? filter_backup(d) : CTL_DONE;
-    if (code == CTL_DONE && d->o->has_archive)
+    if (code == CTL_DONE && (d->o->has_archive || d->has_overflow))
         code = download_archives(d);
     if (code != CTL_DONE)
         return code;
@@ -444,11 +454,8 @@ backup_to_stdout(const struct options *o)
                         "to a file or a pipe, and do not use --json");
     bool is_part = o->queue != NULL || o->has_no_secrets;
     enum ctl_exit code = is_part ? copy_filtered(&d) : download_state(&d);
-    if (code == CTL_DONE && !is_part && o->has_archive) {
-        ctl_progress_begin(&d.progress, "archives", PROGRESS_BYTES);
-        code = download(&d, (const char *[]){"backup", "archive"});
-        ctl_progress_end(&d.progress);
-    }
+    if (code == CTL_DONE && !is_part && (o->has_archive || d.has_overflow))
+        code = download_archive_section(&d);
     download_fini(&d);
     return code;
 }
