@@ -7,6 +7,7 @@
 #include "broker/audit.h"
 #include "node/http_endpoints.h"
 #include "raft/offline/restore.h"
+#include "replica/storage.h"
 
 void
 node_scan_progress_cb(void *ctx, uint64_t done, uint64_t total)
@@ -67,6 +68,7 @@ watch_replay(struct node *n, uint64_t now_ms)
     }
     start->is_replaying = false;
     mem_load_end();
+    start->replay_poll = storage_poll(n->replica, STORE_BACKLOG);
     progress_end(&start->progress, total, now_ms);
 }
 
@@ -75,6 +77,13 @@ node_watch_start(struct node *n, uint64_t now_ms)
 {
     if (n->startup.is_replaying)
         watch_replay(n, now_ms);
+    /* The replay queues its appends faster than the store handles them. Return that memory to the
+     * system when the store has caught up. */
+    if (n->startup.replay_poll != 0 &&
+        storage_has_polled(n->replica, STORE_BACKLOG, n->startup.replay_poll)) {
+        n->startup.replay_poll = 0;
+        mem_trim();
+    }
     notify_tick(&n->notify, now_ms);
 }
 
