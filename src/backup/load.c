@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "base/mem.h"
 #include "queue/access.h"
+#include "queue/backlog.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
@@ -290,8 +291,8 @@ backup_print_json(const struct backup_options *o,
     json_put_u64(&w, "in_flight", t.in_flight);
     json_put_u64(&w, "dead_letter", t.dead);
     json_put_u64(&w, "saved_sessions", t.saved_sessions);
-    json_put_u64(&w, "backlog_segments", l->state->backlog_segments);
-    json_put_u64(&w, "backlog_bytes", l->state->backlog_bytes);
+    json_put_u64(&w, "backlog_segments", backlog_file_count(l->state));
+    json_put_u64(&w, "backlog_bytes", backlog_file_bytes(l->state));
     put_queues(&w, l);
     if (origin != NULL)
         json_put_string(&w, "origin", origin);

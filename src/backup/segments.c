@@ -185,12 +185,12 @@ backup_check_backlog(const struct backup_options *o, const struct loaded_backup 
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         unsigned long long segments = 0;
         unsigned long long messages = 0;
-        for (const struct backlog_segment *g = backlog_after(q, 0); g != NULL;
-             g = backlog_after(q, g->id)) {
+        for (const struct backlog_segment *g = backlog_file_after(q, 0); g != NULL;
+             g = backlog_file_after(q, g->id)) {
             if (find(l, STORE_BACKLOG, backlog_listed(g).name) != NULL)
                 continue;
             segments++;
-            messages += g->left.messages;
+            messages += backlog_message_count(g);
         }
         if (segments > 0)
             return backup_fail(

@@ -5,6 +5,7 @@
 #include "backup/segment_format.h"
 #include "base/crc32c.h"
 #include "queue/access.h"
+#include "queue/backlog.h"
 #include "queue/topic.h"
 
 #include <errno.h>
@@ -33,10 +34,10 @@ print_text(const struct backup_options *o, const struct loaded_backup *l)
                  l->info.version, cluster, l->state->queue_count,
                  (unsigned long long)t.messages, (unsigned long long)t.in_flight,
                  (unsigned long long)t.dead, (unsigned long long)t.saved_sessions);
-    if (l->state->backlog_segments > 0)
+    if (backlog_file_count(l->state) > 0)
         (void)printf("backlog segments: %llu (%llu bytes)\n",
-                     (unsigned long long)l->state->backlog_segments,
-                     (unsigned long long)l->state->backlog_bytes);
+                     (unsigned long long)backlog_file_count(l->state),
+                     (unsigned long long)backlog_file_bytes(l->state));
     LIST_FOREACH (node, &l->state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->topic != NULL) {
@@ -137,9 +138,9 @@ write_extract(struct extractor *c, const struct loaded_backup *l)
         backup_put_end(&c->writer, &c->out);
         code = write_out(c);
     }
-    if (code == 0 && s->backlog_segments > 0) {
+    if (code == 0 && backlog_file_count(s) > 0) {
         backup_section_header_put(bytes_extend(&c->out, BACKUP_SECTION_HEADER_BYTES),
-                                  STORE_BACKLOG, (uint32_t)s->backlog_segments);
+                                  STORE_BACKLOG, (uint32_t)backlog_file_count(s));
         code = backup_each_segment(c->options, l, STORE_BACKLOG, put_segment, c);
     }
     if (code == 0 && fsync(c->fd) != 0)

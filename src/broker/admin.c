@@ -217,7 +217,6 @@ check_settings(struct request *r)
 void
 admin_settings_changed(struct broker *b, struct leader_queue *lq)
 {
-    lq->trimmed_day[0] = lq->trimmed_day[1] = 0;
     stats_schedule(b, lq);
     notifications_schedule(b, lq);
     sessions_schedule(b, lq);

@@ -6,6 +6,7 @@
 #include "broker/internal.h"
 #include "broker/message_history.h"
 #include "broker/stats.h"
+#include "broker/stats_query.h"
 #include "queue/bulk.h"
 #include "queue/message_history.h"
 
@@ -228,16 +229,17 @@ admin_check_day(const struct leader_queue *lq, struct request *r)
 }
 
 unsigned
-admin_read_stats_history(const struct broker *b,
+admin_read_stats_history(struct broker *b,
                          const struct leader_queue *lq,
                          struct request *r)
 {
     bool is_usage = r->admin->command == ADMIN_GETUSAGE;
     struct stats_row_view *rows = NULL;
     uint32_t count = 0;
-    enum status status = stats_read(b, lq, is_usage, r->admin->day, &rows, &count);
+    enum status status =
+        stats_read(b, lq->queue, is_usage, r->admin->day, &rows, &count);
     if (status != ST_OK)
-        return FAILURE_NO_MEMORY;
+        return admin_code_of_scan(status);
     if (r->admin->flag && count > 0) {
         rows[0] = stats_summary(rows, count, is_usage);
         rows[0].at_secs = r->admin->day * (STATS_DAY_MS / 1000);

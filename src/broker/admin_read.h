@@ -53,7 +53,7 @@ unsigned admin_check_day(const struct leader_queue *lq, struct request *r);
 
 /* Fills the reply with the statistics or usage rows of one day, or with their
  * summary. */
-unsigned admin_read_stats_history(const struct broker *b,
+unsigned admin_read_stats_history(struct broker *b,
                                   const struct leader_queue *lq,
                                   struct request *r);
 

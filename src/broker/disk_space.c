@@ -9,6 +9,7 @@
 #include "broker/audit.h"
 #include "broker/fanout.h"
 #include "broker/internal.h"
+#include "queue/backlog.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
@@ -25,7 +26,7 @@
 static int64_t
 used_bytes(const struct broker *b)
 {
-    return b->disk.archived_bytes + (int64_t)b->state->backlog_bytes;
+    return b->disk.archived_bytes + (int64_t)backlog_file_bytes(b->state);
 }
 
 void
@@ -107,6 +108,14 @@ disk_space_allows_page_out(const struct broker *b)
     uint64_t margin = b->disk.space[STORE_BACKLOG].margin_bytes;
     return !b->is_full ||
            (margin != 0 && free_above(b, STORE_BACKLOG, margin / PAGE_OUT_DIVISOR) > 0);
+}
+
+bool
+disk_space_allows_stats(const struct broker *b)
+{
+    uint64_t margin = b->disk.space[STORE_BACKLOG].margin_bytes;
+    return !b->is_full && (margin == 0 || free_above(b, STORE_BACKLOG, margin) >
+                                              b->state->stats_bytes);
 }
 
 /* Returns true if size_bytes exceed the share of q. */

@@ -53,7 +53,7 @@ uint64_t broker_trimmed_bytes(const struct broker *b);
 
 struct disk_budget {
     struct disk_space space[STORE_KINDS];
-    /* For each element of `space`, the value of state.backlog_bytes + archived_bytes at
+    /* For each element of `space`, the value of backlog_file_bytes() + archived_bytes at
      * the time when the element was set. It is used to compute the growth since
      * then. */
     int64_t baseline_bytes[STORE_KINDS];
@@ -85,6 +85,10 @@ disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_b
 /* Returns true if the disks have space for another PAGE_OUT record. Page-out continues on disks
  * that count as full, because the next snapshot shrinks by as much as the segments grow. */
 bool disk_space_allows_page_out(const struct broker *b);
+
+/* Returns true if the statistics segments may grow. Together they may use as much space as remains
+ * free above the margin. */
+bool disk_space_allows_stats(const struct broker *b);
 
 /* Returns true if a tenant stays within its share of the disk space after it has
  * published size_bytes more to q. `a` holds the counts of the bytes that the tenant has

@@ -86,6 +86,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/session.c src/broker/session.h \
 	src/broker/settle.c src/broker/settle.h \
 	src/broker/stats.c src/broker/stats.h \
+	src/broker/stats_query.c src/broker/stats_query.h \
 	src/broker/storage_quota.c src/broker/storage_quota.h \
 	src/broker/subscriber.c src/broker/subscriber.h \
 	src/broker/subscription_budget.c src/broker/subscription_budget.h \

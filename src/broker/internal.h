@@ -160,9 +160,6 @@ struct leader_queue {
     /* The bytes trimmed from the topic's archive that no event has reported yet. */
     uint64_t trim_bytes;
     uint64_t trim_event_at_ms; /* The earliest time for the next such event. */
-    /* The days on which old statistics rows [0] and usage rows [1] were last
-     * deleted. */
-    uint64_t trimmed_day[2];
 };
 
 /* The cause of the end of an AMQP link. */
@@ -349,6 +346,7 @@ struct broker {
     /* The unsent bytes of presettled (at-most-once) deliveries to all clients. They
      * count towards the memory budget. */
     uint64_t presettled_bytes;
+    uint64_t stats_discarded; /* See broker_stats_discarded(). */
     struct transaction_totals transactions;
     struct selective_totals selective;
     struct pager pager;

@@ -9,6 +9,7 @@
 #include "broker/internal.h"
 #include "broker/operate.h"
 #include "broker/outbox.h"
+#include "broker/stats_query.h"
 
 #include <assert.h>
 
@@ -21,9 +22,10 @@ struct parked {
     struct client *client;
     struct mail_list behind; /* The client's later requests. */
     struct actor actor;
-    struct admin_job job;     /* Zeroed for an API request. */
-    uint64_t arrival_ms;      /* In cluster time. */
-    uint64_t arrival_mono_ms; /* In monotonic time. */
+    struct stats_query *stats_query; /* The progress of stats_read(), or NULL. */
+    struct admin_job job;            /* Zeroed for an API request. */
+    uint64_t arrival_ms;             /* In cluster time. */
+    uint64_t arrival_mono_ms;        /* In monotonic time. */
 };
 
 void
@@ -43,6 +45,7 @@ static void
 parked_free(struct broker *b, struct parked *p)
 {
     admin_job_end(b, &p->job);
+    stats_query_free(b, p->stats_query);
     if (p->client != NULL)
         p->client->parked = NULL;
     if (p->rpc != NULL)
@@ -158,6 +161,12 @@ parked_arrival_ms(const struct broker *b)
     return p != NULL ? p->arrival_ms : b->clock.time_ms;
 }
 
+struct stats_query **
+parked_stats_query(struct broker *b)
+{
+    return b->parking.current == NULL ? NULL : &b->parking.current->stats_query;
+}
+
 static void
 handle_for_operator(struct broker *b, const struct parked *p, struct request *r)
 {
@@ -206,6 +215,8 @@ retry(struct broker *b, struct parked *p)
             broker_handle_in_turn(b, rpc);
         if (p->rpc != NULL)
             break;
+        stats_query_free(b, p->stats_query);
+        p->stats_query = NULL;
         rpc = pop_behind(p);
         set_arrival(b, p);
         if (rpc != NULL && !work_may_continue(b)) {

@@ -25,6 +25,7 @@
 struct client;
 struct leader_queue;
 struct parked;
+struct stats_query;
 
 struct parking {
     struct list requests; /* The struct parked objects in order of arrival. */
@@ -67,6 +68,10 @@ void park_behind(struct client *c, struct rpc_msg *rpc);
 /* Returns the cluster time at which the broker first tried to handle the current
  * request. */
 uint64_t parked_arrival_ms(const struct broker *b);
+
+/* Returns where the request that is being retried keeps its query (broker/stats_query.h), or NULL
+ * outside a retry. The query is freed when the request ends. */
+struct stats_query **parked_stats_query(struct broker *b);
 
 /* Handles the parked requests again when TIMER_PARKED fires. */
 void parked_retry(struct broker *b);

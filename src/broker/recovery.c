@@ -65,7 +65,7 @@ page_in_chunk(struct broker *b,
         result = backlog_reader_next(b, &r->reader, g, &stored);
         if (result != READER_MESSAGE && result != READER_CORRUPT_BODY)
             break;
-        if (!page_in_add(&builder, g, &stored, true)) {
+        if (!backlog_is_stats(g) && !page_in_add(&builder, g, &stored, true)) {
             backlog_reader_seek(b, &r->reader, g, stored.offset, CHUNK_BYTES);
             break;
         }

@@ -1,21 +1,21 @@
-/* Writes a statistics or usage row at the end of each period, and reads the rows for
- * admin commands. */
+/* Writes a statistics or usage row at the end of each period, seals the rows and expires them. */
 #include "broker/stats.h"
 
-#include "base/mem.h"
 #include "broker/dead_letters.h"
 #include "broker/delay.h"
 #include "broker/internal.h"
+#include "broker/page_records.h"
 #include "broker/timer.h"
 #include "queue/stats_history.h"
 
 #include <assert.h>
 #include <string.h>
 
-/* The index of the usage column for stored bytes, which is averaged and not summed. */
-#define USAGE_STORED_BYTES 4
 #define DAYS_OF_YEAR       366 /* Rounded up, so that rows are never trimmed early. */
-#define ROWS_FIRST         64
+/* A queue's retention period is divided among this many segments. */
+#define RETENTION_SEGMENTS 4
+/* The low bits of a segment's id are random, and the others are the time in seconds. */
+#define ID_RANDOM_BITS     24
 /* A new leader still writes a missed row if it was due less than this long ago. */
 #define MISSED_MS          10000
 
@@ -69,7 +69,7 @@ is_missing(const struct broker *b,
            enum setting_id id)
 {
     uint64_t period_ms = 1000 * period_secs(lq, id);
-    uint64_t last_ms = 1000 * stats_history_last_secs(rows);
+    uint64_t last_ms = 1000 * rows->last.at_secs;
     if (last_ms < lq->queue->created_ms)
         last_ms = lq->queue->created_ms;
     return b->clock.time_ms % period_ms < MISSED_MS &&
@@ -97,16 +97,83 @@ row_time(struct broker *b, const struct leader_queue *lq, enum setting_id id)
 }
 
 static void
-add(struct broker *b, const struct record *record)
+add(struct broker *b, const struct record *record, bool is_sync)
 {
-    uint64_t timestamp_ms = batch_begin_now(b, false);
+    uint64_t timestamp_ms = batch_begin_now(b, is_sync);
     state_apply_record(b->state, record, timestamp_ms);
     /* The record's size does not count as usage of the queue. Otherwise the queue would
      * never appear idle. */
     batch_add(b, NULL, record);
 }
 
-/* Removes the days that are older than the retention period, at most once a day. */
+/* Returns the id of the segment for the queue's next block, or 0 if the disks or the memory cannot
+ * take it. */
+static uint64_t
+choose_segment(struct broker *b, const struct queue *q)
+{
+    const struct backlog_segment *g = backlog_stats_last(q);
+    uint64_t years = max_u64(q->settings[SETTING_STATS_RETENTION_YRS],
+                             q->settings[SETTING_USAGE_RETENTION_YRS]);
+    uint64_t span_days = years * DAYS_OF_YEAR / RETENTION_SEGMENTS;
+    uint64_t open_id =
+        g != NULL && g->size_bytes < b->pager.limits.segment_bytes ? g->id : 0;
+    if (!disk_space_allows_stats(b))
+        return 0;
+    if ((open_id != 0 &&
+         (b->clock.time_ms - g->min_retained_ms) / STATS_DAY_MS <= span_days) ||
+        memory_available(b, MEMORY_STORE, q->tenant->account, NULL) <
+            SEGMENT_COST_BYTES)
+        return open_id;
+    struct uuid random = clock_session_id(&b->clock);
+    uint64_t id =
+        max_u64(b->clock.time_ms / 1000 << ID_RANDOM_BITS, g == NULL ? 1 : g->id + 1) +
+        (get_u32(random.b) >> (32 - ID_RANDOM_BITS));
+    return backlog_find(q, id) == NULL ? id : open_id;
+}
+
+/* Seals the queue's rows if they use about half of their memory. If that is impossible and the next
+ * row might not fit, discards the older rows. */
+static void
+seal(struct broker *b, struct queue *q)
+{
+    uint64_t size_bytes = q->stats->rows.size + q->usage->rows.size;
+    uint32_t row_count = q->stats->row_count + q->usage->row_count;
+    /* The threshold differs between queues, so that similar queues do not all write at once. */
+    if (size_bytes <
+        QUEUE_STATS_BYTES / 8 * 3 + q->number * 37 % (QUEUE_STATS_BYTES / 4))
+        return;
+    struct record record;
+    record.type = RECORD_STATS_SEAL;
+    record.queue = q->number;
+    record.stats_segment = choose_segment(b, q);
+    if (record.stats_segment != 0) {
+        add(b, &record, true);
+        backlog_stats_last(q)->leader.append_batch = batch_open_number(b);
+    } else if (size_bytes + STATS_ROW_MAX_BYTES > QUEUE_STATS_BYTES) {
+        add(b, &record, false);
+        b->stats_discarded += row_count - q->stats->row_count - q->usage->row_count;
+    }
+}
+
+void
+stats_add_row(struct broker *b, struct queue *q, const struct record *row)
+{
+    seal(b, q);
+    add(b, row, false);
+}
+
+/* Drops the queue's oldest statistics segment if all its rows have expired. */
+static void
+drop_expired(struct broker *b, struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    const struct backlog_segment *g = backlog_stats_after(q, 0);
+    if (g != NULL && g->max_retained_ms / STATS_DAY_MS <
+                         min_u64(q->stats->first_day, q->usage->first_day))
+        (void)pager_drop_segments(b, lq, &g->id, 1);
+}
+
+/* Expires the days that are older than the retention period. */
 static void
 trim(struct broker *b, struct leader_queue *lq, bool is_usage)
 {
@@ -115,20 +182,20 @@ trim(struct broker *b, struct leader_queue *lq, bool is_usage)
     uint64_t years = q->settings[is_usage ? SETTING_USAGE_RETENTION_YRS
                                           : SETTING_STATS_RETENTION_YRS];
     uint64_t kept_days = years * DAYS_OF_YEAR;
-    uint64_t first_day = q->created_ms / STATS_DAY_MS;
-    if (lq->trimmed_day[is_usage] == today || today <= first_day + kept_days)
+    uint64_t first_day = max_u64(q->created_ms / STATS_DAY_MS,
+                                 (is_usage ? q->usage : q->stats)->first_day);
+    if (today <= first_day + kept_days)
         return;
-    lq->trimmed_day[is_usage] = today;
     struct record record;
     record.type = RECORD_HISTORY_TRIM;
     record.queue = q->number;
     record.before_day = today - kept_days;
     record.trim_usage = is_usage;
-    add(b, &record);
+    add(b, &record, false);
 }
 
-static bool
-is_zero(const uint64_t *columns, uint32_t count)
+bool
+stats_are_zero(const uint64_t *columns, uint32_t count)
 {
     uint64_t any = 0;
     for (uint32_t i = 0; i < count; i++)
@@ -137,13 +204,13 @@ is_zero(const uint64_t *columns, uint32_t count)
 }
 
 /* Returns true if this row and the previous row are both all zero. Such a row is not
- * stored, and collect_idle() reconstructs it for readers. Idle queues therefore do not
+ * stored, and stats_query.c reconstructs it for readers. Idle queues therefore do not
  * grow. */
 static bool
 is_idle(const struct stats_history *rows, const uint64_t *columns, uint32_t count)
 {
-    const struct stats_history_row last = stats_history_row_before(rows, UINT64_MAX);
-    return last.at_secs != 0 && is_zero(last.columns, count) && is_zero(columns, count);
+    return rows->row_count > 0 && stats_are_zero(rows->last.columns, count) &&
+           stats_are_zero(columns, count);
 }
 
 void
@@ -155,8 +222,9 @@ stats_row(struct broker *b, struct leader_queue *lq)
     record.stats.at_secs = row_time(b, lq, SETTING_STATS_FREQUENCY_SECS);
     leader_queue_live(b, lq, record.stats.columns);
     if (!is_idle(lq->queue->stats, record.stats.columns, STATS_COLUMNS))
-        add(b, &record);
+        stats_add_row(b, lq->queue, &record);
     trim(b, lq, false);
+    drop_expired(b, lq);
     schedule(b, lq, TIMER_STATS, SETTING_STATS_FREQUENCY_SECS);
 }
 
@@ -174,7 +242,7 @@ usage_row(struct broker *b, struct leader_queue *lq)
     };
     lq->net_sent = lq->net_received = lq->written = 0;
     if (!is_idle(lq->queue->usage, record.usage.columns, USAGE_COLUMNS))
-        add(b, &record);
+        stats_add_row(b, lq->queue, &record);
     trim(b, lq, true);
     schedule(b, lq, TIMER_USAGE, SETTING_USAGE_FREQUENCY_SECS);
 }
@@ -212,106 +280,8 @@ broker_refusals(const struct broker *b, unsigned code)
     return b->refusals[code - FAILURE_FIRST];
 }
 
-struct collector {
-    struct stats_row_view *rows;
-    uint32_t count;
-    uint32_t capacity;
-    uint32_t columns;
-    bool is_failed;
-    uint64_t period_secs;          /* The interval between rows. */
-    uint64_t first_secs;           /* The start of the day. */
-    struct stats_history_row last; /* The previous row. */
-};
-
-static void
-collect(struct collector *to, const struct stats_history_row *row)
+uint64_t
+broker_stats_discarded(const struct broker *b)
 {
-    if (to->is_failed)
-        return;
-    if (to->count == to->capacity) {
-        uint32_t capacity = to->capacity == 0 ? ROWS_FIRST : to->capacity * 2;
-        void *rows = mem_try_realloc(to->rows, capacity * sizeof *to->rows);
-        if (rows == NULL) {
-            to->is_failed = true;
-            return;
-        }
-        to->rows = rows;
-        to->capacity = capacity;
-    }
-    struct stats_row_view *view = &to->rows[to->count++];
-    *view = (struct stats_row_view){.at_secs = row->at_secs};
-    for (uint32_t i = 0; i < to->columns; i++)
-        view->columns[i] = row->columns[i];
-    if (to->columns == USAGE_COLUMNS)
-        view->has_ipv4 = (uint8_t)row->columns[USAGE_COLUMNS];
-}
-
-/* Reconstructs the all-zero rows that were omitted while the queue was idle. */
-static void
-collect_idle(struct collector *to, uint64_t before_secs)
-{
-    struct stats_history_row row = to->last;
-    uint64_t from_secs =
-        row.at_secs + 1 > to->first_secs ? row.at_secs + 1 : to->first_secs;
-    if (row.at_secs == 0 || !is_zero(row.columns, to->columns))
-        return;
-    row.at_secs = (from_secs + to->period_secs - 1) / to->period_secs * to->period_secs;
-    for (; row.at_secs < before_secs; row.at_secs += to->period_secs)
-        collect(to, &row);
-}
-
-static void
-collect_row(void *ctx, const struct stats_history_row *row)
-{
-    struct collector *to = ctx;
-    collect_idle(to, row->at_secs);
-    collect(to, row);
-    to->last = *row;
-}
-
-enum status
-stats_read(const struct broker *b,
-           const struct leader_queue *lq,
-           bool is_usage,
-           uint64_t day,
-           struct stats_row_view **ret_rows,
-           uint32_t *ret_count)
-{
-    const struct queue *q = lq->queue;
-    const struct stats_history *rows = is_usage ? q->usage : q->stats;
-    uint64_t day_secs = STATS_DAY_MS / 1000;
-    uint64_t end_secs = (day + 1) * day_secs;
-    uint64_t now_secs = b->clock.time_ms / 1000;
-    struct collector to = {
-        .columns = is_usage ? USAGE_COLUMNS : STATS_COLUMNS,
-        .first_secs = day * day_secs,
-        .last = stats_history_row_before(rows, day),
-        .period_secs = period_secs(lq, is_usage ? SETTING_USAGE_FREQUENCY_SECS
-                                                : SETTING_STATS_FREQUENCY_SECS),
-    };
-    stats_history_day(rows, day, collect_row, &to);
-    collect_idle(&to, end_secs <= now_secs ? end_secs : now_secs + 1);
-    if (to.is_failed) {
-        mem_free(to.rows);
-        return ST_NOMEM;
-    }
-    *ret_rows = to.rows;
-    *ret_count = to.count;
-    return ST_OK;
-}
-
-struct stats_row_view
-stats_summary(const struct stats_row_view *rows, uint32_t count, bool is_usage)
-{
-    assert(count > 0);
-    struct stats_row_view sum = {.has_ipv4 = rows[count - 1].has_ipv4};
-    for (uint32_t row = 0; row < count; row++) {
-        for (uint32_t i = 0; i < STATS_COLUMNS; i++)
-            sum.columns[i] += rows[row].columns[i];
-    }
-    for (uint32_t i = 0; i < STATS_COLUMNS; i++) {
-        if (!is_usage || i == USAGE_STORED_BYTES)
-            sum.columns[i] = (sum.columns[i] + count / 2) / count;
-    }
-    return sum;
+    return b->stats_discarded;
 }

@@ -2,7 +2,12 @@
  *
  * Row times are multiples of their period since 1970 (UTC), so all leaders use the same
  * times. A new leader writes a row that was lost with the previous leader or was due
- * during the election. A longer time without a leader leaves a gap. */
+ * during the election. A longer time without a leader leaves a gap.
+ *
+ * A queue has at most QUEUE_STATS_BYTES of rows in memory, which were admitted with the queue. The
+ * leader seals them, which means that it moves them to a segment file (queue/stats_history.h),
+ * when they reach about half of that. While the disks are full, the rows use the other half, and
+ * then the oldest rows in memory are discarded. */
 #ifndef HF_BROKER_STATS_H
 #define HF_BROKER_STATS_H
 
@@ -12,6 +17,8 @@
 
 struct broker;
 struct leader_queue;
+struct queue;
+struct record;
 
 /* Fills in the nine columns of getlivestats. */
 void leader_queue_live(const struct broker *b,
@@ -28,19 +35,13 @@ void stats_row(struct broker *b, struct leader_queue *lq);
 /* Writes the usage row that is due, trims old rows and schedules the next row. */
 void usage_row(struct broker *b, struct leader_queue *lq);
 
-/* Reads all statistics rows of a day, or all usage rows if is_usage is true. Stores an
- * array that the caller must free in *ret_rows, and its length in *ret_count. These are
- * NULL and 0 if there are no rows. Returns ST_NOMEM if the allocation fails. */
-enum status stats_read(const struct broker *b,
-                       const struct leader_queue *lq,
-                       bool is_usage,
-                       uint64_t day,
-                       struct stats_row_view **ret_rows,
-                       uint32_t *ret_count) MUST_USE;
-/* Summarizes count rows, where count is at least 1. Statistics are averaged and rounded
- * to the nearest integer. Usage columns are summed, except that the stored bytes are
- * averaged. The caller must set at_secs. */
-struct stats_row_view
-stats_summary(const struct stats_row_view *rows, uint32_t count, bool is_usage);
+/* Logs a STATS_ROW or USAGE_ROW record for q, after sealing the earlier rows if necessary. */
+void stats_add_row(struct broker *b, struct queue *q, const struct record *row);
+
+/* Returns true if the first `count` columns are 0, as they are for an idle queue. */
+bool stats_are_zero(const uint64_t *columns, uint32_t count);
+
+/* Returns how many rows this broker has discarded because it could not seal them. */
+uint64_t broker_stats_discarded(const struct broker *b);
 
 #endif

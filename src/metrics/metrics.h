@@ -119,6 +119,7 @@ struct metrics {
     uint64_t disk_full_in_ms;
     struct store_status archive;
     uint64_t archive_trimmed_bytes;
+    uint64_t stats_discarded;
     struct {
         struct store_status store;
         uint64_t

@@ -313,6 +313,9 @@ put_backlog(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_backlog_bytes", PROM_GAUGE,
                 "Size of the backlog segments of all queues.",
                 m->backlog.segment_bytes);
+    prom_single(p, "holdfast_statistics_discarded_rows_total", PROM_COUNTER,
+                "Statistics and usage rows that this leader had no space to store.",
+                m->stats_discarded);
     prom_single(p, "holdfast_backlog_file_bytes", PROM_GAUGE,
                 "Size of the backlog files that this node has.", s->report.file_bytes);
     prom_single(p, "holdfast_backlog_capacity_bytes", PROM_GAUGE,

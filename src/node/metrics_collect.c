@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/memory.h"
 #include "broker/paging.h"
+#include "broker/stats.h"
 #include "broker/work.h"
 #include "node/bootstrap.h"
 #include "node/members.h"
@@ -256,6 +257,7 @@ metrics_collect(struct node *n)
     replica_get_status(n->replica, &m->replica);
     m->verified_index = replica_verified_index(n->replica);
     m->archive = *storage_status(n->replica, STORE_ARCHIVE);
+    m->stats_discarded = broker_stats_discarded(replica_broker(n->replica));
     m->archive_trimmed_bytes = archiving_trimmed_bytes(n->replica);
     m->backlog.store = *storage_status(n->replica, STORE_BACKLOG);
     m->backlog.segments = s->backlog_segments;

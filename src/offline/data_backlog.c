@@ -46,8 +46,13 @@ report_file(const struct backlog_check *check,
     char file[SEGMENT_FILE_BYTES];
     segment_name_format(backlog_listed(g).name, file);
     (void)snprintf(f.file, sizeof f.file, "backlog/%s", file);
-    (void)snprintf(f.detail, sizeof f.detail, "%s; it holds %u messages of queue '%s'",
-                   fault, g->left.messages, q->name);
+    if (backlog_is_stats(g))
+        (void)snprintf(f.detail, sizeof f.detail,
+                       "%s; it holds statistics of queue '%s'", fault, q->name);
+    else
+        (void)snprintf(f.detail, sizeof f.detail,
+                       "%s; it holds %u messages of queue '%s'", fault,
+                       backlog_message_count(g), q->name);
     check->found_cb(check->ctx, &f);
 }
 
@@ -78,7 +83,7 @@ check_files(const struct backlog_check *check,
         }
         report_file(check, q, g, fault);
         damaged++;
-        messages += g->left.messages;
+        messages += backlog_message_count(g);
     }
     int size =
         snprintf(summary.detail, sizeof summary.detail,

@@ -235,7 +235,7 @@ recount_queue(struct accounts *all, const struct queue *q)
     recount_messages(all, &q->dead);
     account_add(all, q->tenant->account, ACCOUNT_QUEUES, QUEUE_COST_BYTES);
     account_add(all, q->tenant->account, ACCOUNT_SEGMENTS,
-                q->segments.count * SEGMENT_COST_BYTES);
+                (q->segments.count + q->stats_segments.count) * SEGMENT_COST_BYTES);
     account_add(all, q->tenant->account, ACCOUNT_SESSIONS,
                 q->counts.saved_sessions * SESSION_COST_BYTES);
     if (q->metadata != NULL)

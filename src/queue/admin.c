@@ -145,18 +145,37 @@ queue_add_usage(struct state *s, struct queue *q, const struct record_usage_row 
     add_row(s, q->usage, &stored);
 }
 
+/* Replaces *history with a copy that has only its newest `count` rows. */
+static void
+keep_rows(struct state *s, struct stats_history **history, uint32_t count)
+{
+    struct undo_record *undo = undo_log_add(s, UNDO_TRIM);
+    struct stats_history *old = *history;
+    *history = stats_history_tail(old, count);
+    if (undo != NULL) {
+        undo->history.history = old;
+        undo->history.field = history;
+    } else {
+        stats_history_free(old);
+    }
+}
+
+void
+queue_seal_stats(struct state *s, struct queue *q, uint64_t segment, uint64_t now_ms)
+{
+    if (segment != 0)
+        backlog_append_stats(s, q, segment, stats_block_new(q->stats, q->usage),
+                             now_ms);
+    keep_rows(s, &q->stats, segment != 0 ? 1 : (q->stats->row_count + 1) / 2);
+    keep_rows(s, &q->usage, segment != 0 ? 1 : (q->usage->row_count + 1) / 2);
+}
+
 void
 queue_trim(struct state *s, struct queue *q, bool is_usage, uint64_t before_day)
 {
-    struct stats_history *history = is_usage ? q->usage : q->stats;
-    struct undo_record *undo = undo_log_add(s, UNDO_TRIM);
-    struct stats_history *cut = stats_history_cut(history, before_day);
-    if (undo != NULL) {
-        undo->history.history = history;
-        undo->history.cut = cut;
-    } else {
-        stats_history_free(cut);
-    }
+    struct stats_history **history = is_usage ? &q->usage : &q->stats;
+    keep_rows(s, history, UINT32_MAX);
+    (*history)->first_day = before_day;
 }
 
 void

@@ -38,8 +38,12 @@ queue_add_stats(struct state *s, struct queue *q, const struct record_stats_row 
 void
 queue_add_usage(struct state *s, struct queue *q, const struct record_usage_row *row);
 
-/* Deletes the usage or statistics rows that are older than before_day (days since
- * 1970). */
+/* Appends the statistics and usage rows to the segment with this id, and removes all but the last
+ * row of each kind from memory. If segment is 0, discards the older half of the rows instead. */
+void
+queue_seal_stats(struct state *s, struct queue *q, uint64_t segment, uint64_t now_ms);
+
+/* Marks the usage or statistics rows before before_day (days since 1970) as expired. */
 void queue_trim(struct state *s, struct queue *q, bool is_usage, uint64_t before_day);
 /* Raises the format version. Does nothing if version is not above the current one. */
 void state_raise_format_version(struct state *s, uint32_t version);

@@ -342,6 +342,9 @@ apply_in_queue(struct state *s,
     case RECORD_USAGE_ROW:
         queue_add_usage(s, q, &record->usage);
         break;
+    case RECORD_STATS_SEAL:
+        queue_seal_stats(s, q, record->stats_segment, now_ms);
+        break;
     case RECORD_HISTORY_TRIM:
         queue_trim(s, q, record->trim_usage != 0, record->before_day);
         break;
@@ -500,7 +503,8 @@ state_missing_dependency(const struct state *s, const struct record *record)
     const struct queue *q = state_queue(s, record->queue);
     if (q == NULL)
         return "the record refers to an unknown queue";
-    if (type >= RECORD_PAGE_OUT && type <= RECORD_SEGMENT_DROP)
+    if ((type >= RECORD_PAGE_OUT && type <= RECORD_SEGMENT_DROP) ||
+        type == RECORD_STATS_SEAL)
         return backlog_mismatch(q, record);
     if (!has_its_subscription(s, q, record))
         return "the record refers to an unknown subscription";

@@ -97,19 +97,21 @@ backlog_init(struct queue *q)
 {
     tree_init(&q->segments, compare_ids);
     tree_init(&q->streams, compare_fronts);
+    tree_init(&q->stats_segments, compare_ids);
 }
 
 void
 backlog_fini(struct queue *q)
 {
-    struct tree_node *node;
-    while ((node = tree_first(&q->segments)) != NULL) {
-        tree_remove(&q->segments, node);
-        charges_apply(q->accounts, segment_of(node)->charges, ACCOUNT_BACKLOG,
-                      UINT64_MAX);
+    struct backlog_segment *g;
+    while ((g = backlog_file_after(q, 0)) != NULL) {
+        tree_remove(backlog_is_stats(g) ? &q->stats_segments : &q->segments,
+                    &g->in_segments);
+        if (!backlog_is_stats(g))
+            charges_apply(q->accounts, g->charges, ACCOUNT_BACKLOG, UINT64_MAX);
         account_add(q->accounts, q->tenant->account, ACCOUNT_SEGMENTS,
                     -(uint64_t)SEGMENT_COST_BYTES);
-        backlog_segment_put(segment_of(node));
+        backlog_segment_put(g);
     }
 }
 
@@ -147,13 +149,28 @@ backlog_count(struct queue_counts *counts, const struct backlog_segment *g)
     add_counts(counts, g, 1);
 }
 
+/* Works like add_counts() for a statistics segment. Its file counts towards no quota. */
+static void
+count_stats(struct state *s,
+            struct queue *q,
+            const struct backlog_segment *g,
+            uint64_t sign)
+{
+    s->stats_segments += sign;
+    s->stats_bytes += sign * g->size_bytes;
+    q->stats_bytes += sign * g->size_bytes;
+}
+
 void
 backlog_swap(struct state *s,
              struct queue *q,
              struct backlog_segment *old,
              struct backlog_segment *now)
 {
-    if (old != NULL) {
+    if (old != NULL && backlog_is_stats(old)) {
+        tree_remove(&q->stats_segments, &old->in_segments);
+        count_stats(s, q, old, UINT64_MAX);
+    } else if (old != NULL) {
         tree_remove(&q->segments, &old->in_segments);
         tree_remove(&q->streams, &old->in_streams);
         add_counts(&q->counts, old, UINT64_MAX);
@@ -161,7 +178,10 @@ backlog_swap(struct state *s,
         s->backlog_bytes -= old->size_bytes;
         charges_apply(&s->accounts, old->charges, ACCOUNT_BACKLOG, UINT64_MAX);
     }
-    if (now != NULL) {
+    if (now != NULL && backlog_is_stats(now)) {
+        tree_insert(&q->stats_segments, &now->in_segments);
+        count_stats(s, q, now, 1);
+    } else if (now != NULL) {
         tree_insert(&q->segments, &now->in_segments);
         tree_insert(&q->streams, &now->in_streams);
         add_counts(&q->counts, now, 1);
@@ -181,13 +201,35 @@ backlog_swap(struct state *s,
 struct backlog_segment *
 backlog_find(const struct queue *q, uint64_t id)
 {
-    return segment_of(tree_find(&q->segments, &id, compare_with_id));
+    struct tree_node *node = tree_find(&q->segments, &id, compare_with_id);
+    return segment_of(
+        node != NULL ? node : tree_find(&q->stats_segments, &id, compare_with_id));
 }
 
 struct backlog_segment *
 backlog_after(const struct queue *q, uint64_t after)
 {
     return segment_of(tree_lower(&q->segments, &after, true, compare_with_id));
+}
+
+struct backlog_segment *
+backlog_stats_after(const struct queue *q, uint64_t after)
+{
+    return segment_of(tree_lower(&q->stats_segments, &after, true, compare_with_id));
+}
+
+struct backlog_segment *
+backlog_stats_last(const struct queue *q)
+{
+    return segment_of(tree_last(&q->stats_segments));
+}
+
+struct backlog_segment *
+backlog_file_after(const struct queue *q, uint64_t after)
+{
+    struct backlog_segment *g = backlog_after(q, after);
+    struct backlog_segment *stats = backlog_stats_after(q, after);
+    return g == NULL || (stats != NULL && stats->id < g->id) ? stats : g;
 }
 
 struct backlog_segment *

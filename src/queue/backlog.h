@@ -21,6 +21,12 @@
  * never do. The rule needs only the manifest, so it is correct whatever the leader has
  * paged out or in.
  *
+ * A statistics segment (BACKLOG_STATS) contains blocks of rows (queue/stats_history.h), each as
+ * the body of a stored message whose times are those of the STATS_SEAL record. Its file is
+ * written, repaired, backed up and deleted like the others. It is never paged in, and it is in
+ * neither the queue's streams nor its counters. P4 does not apply to it, because every append is
+ * synced and thus survives a power failure.
+ *
  * Invariants:
  *
  *   P1 A message is resident or in one segment, and this is the same on every node. All
@@ -99,7 +105,7 @@ struct backlog_leader_fields {
  * An operation replaces the entry with a new object, so a pointer to it is valid only until
  * the next paging operation on its queue. Keep the id to find it again. */
 struct backlog_segment {
-    struct tree_node in_segments; /* The node in q->segments. */
+    struct tree_node in_segments; /* The node in q->segments or q->stats_segments. */
     struct tree_node in_streams;  /* The node in q->streams. */
     /* The reference count. The manifest, the undo log and a snapshot in progress can each
      * hold a reference. */
@@ -158,12 +164,49 @@ struct backlog_change {
 
 /* --- Lookups (backlog.c) --- */
 
-/* Returns the queue's segment with this id, or NULL. */
+/* Returns the queue's segment with this id, which may be a statistics segment, or NULL. */
 struct backlog_segment *backlog_find(const struct queue *q, uint64_t id);
 
-/* Returns the queue's segment with the lowest id above `after`, or NULL. Pass 0 to get the
+/* Returns the queue's segment of messages with the lowest id above `after`, or NULL. Pass 0 to get the
  * first one. An iteration by id can continue across paging operations. */
 struct backlog_segment *backlog_after(const struct queue *q, uint64_t after);
+
+/* Works like backlog_after() for the statistics segments. */
+struct backlog_segment *backlog_stats_after(const struct queue *q, uint64_t after);
+
+/* Returns the queue's newest statistics segment, or NULL. */
+struct backlog_segment *backlog_stats_last(const struct queue *q);
+
+/* Works like backlog_after() for the segments of both messages and statistics. */
+struct backlog_segment *backlog_file_after(const struct queue *q, uint64_t after);
+
+/* Returns the number of files in the backlog store, for both messages and statistics. */
+static inline uint64_t
+backlog_file_count(const struct state *s)
+{
+    return s->backlog_segments + s->stats_segments;
+}
+
+/* Returns the total size of the files that backlog_file_count() counts. */
+static inline uint64_t
+backlog_file_bytes(const struct state *s)
+{
+    return s->backlog_bytes + s->stats_bytes;
+}
+
+/* Returns true for a statistics segment. */
+static inline bool
+backlog_is_stats(const struct backlog_segment *g)
+{
+    return g->stream.kind == BACKLOG_STATS;
+}
+
+/* Returns how many of its queue's messages are in the segment. */
+static inline uint32_t
+backlog_message_count(const struct backlog_segment *g)
+{
+    return backlog_is_stats(g) ? 0 : g->left.messages;
+}
 
 /* Returns the first segment of `stream` (a group of messages that may share a segment).
  * If that stream has no segment or `strictly` is true, returns the first segment of a

@@ -25,7 +25,8 @@ enum backlog_kind {
     /* Waiting messages of any priority in a queue whose key-mode is `ordered`, sorted by
      * order number. */
     BACKLOG_ORDERED,
-    BACKLOG_DEAD, /* Dead letters, in any order. */
+    BACKLOG_DEAD,  /* Dead letters, in any order. */
+    BACKLOG_STATS, /* Blocks of statistics and usage rows, oldest first. */
     BACKLOG_KINDS
 };
 

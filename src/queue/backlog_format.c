@@ -43,7 +43,8 @@ stream_is_valid(const struct backlog_stream *stream)
     if (stream->kind == BACKLOG_WAITING)
         return stream->priority >= 1 && stream->priority <= MESSAGE_PRIORITIES;
     return stream->priority == 0 &&
-           (stream->kind != BACKLOG_DEAD || stream->key_size == 0);
+           (stream->key_size == 0 ||
+            (stream->kind != BACKLOG_DEAD && stream->kind != BACKLOG_STATS));
 }
 
 static void
@@ -102,7 +103,8 @@ record_page_out_is_valid(const struct record_page_out *page)
 {
     return page->segment != 0 && page->offset < BACKLOG_SEGMENT_BYTES &&
            page->size_bytes <= BACKLOG_PAGE_BYTES && stream_is_valid(&page->stream) &&
-           page->ids.size > 0 && page->ids.size % UUID_SIZE == 0 &&
+           page->stream.kind != BACKLOG_STATS && page->ids.size > 0 &&
+           page->ids.size % UUID_SIZE == 0 &&
            page->ids.size <= BACKLOG_PAGE_MESSAGES * UUID_SIZE;
 }
 
@@ -288,7 +290,8 @@ snapshot_backlog_get(struct state *s, struct reader *r, uint64_t *digest)
     }
     memcpy(g, &fields, sizeof fields);
     read_copy(r, g->gone, g->gone_bytes);
-    if (!backlog_segment_is_valid(g) || !backlog_stream_fits(q, &g->stream) ||
+    if (!backlog_segment_is_valid(g) ||
+        !(backlog_is_stats(g) || backlog_stream_fits(q, &g->stream)) ||
         g->last_order >= q->next_order) {
         backlog_segment_put(g);
         return ST_CORRUPT;

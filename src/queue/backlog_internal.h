@@ -39,8 +39,13 @@ void backlog_apply_page_out(struct state *s,
                             struct queue *q,
                             const struct record_page_out *page);
 
-/* Returns a static description of why a PAGE_OUT, PAGE_IN or SEGMENT_DROP record does not
- * match the queue, or NULL if it matches. */
+/* Appends a block of rows to the statistics segment with this id, and creates the segment if it
+ * does not exist. Takes ownership of `block`. */
+void backlog_append_stats(
+    struct state *s, struct queue *q, uint64_t id, struct blob *block, uint64_t now_ms);
+
+/* Returns a static description of why a PAGE_OUT, PAGE_IN, SEGMENT_DROP or STATS_SEAL record
+ * does not match the queue, or NULL if it matches. */
 const char *backlog_mismatch(const struct queue *q, const struct record *record);
 
 /* Calls state.backlog_cb for each segment of q, so that the node deletes the segment's

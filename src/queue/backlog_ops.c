@@ -148,8 +148,8 @@ backlog_undo(struct state *s, const struct undo_record *undo)
 void
 backlog_report_deleted(struct state *s, const struct queue *q)
 {
-    for (const struct backlog_segment *g = backlog_after(q, 0); g != NULL;
-         g = backlog_after(q, g->id))
+    for (const struct backlog_segment *g = backlog_file_after(q, 0); g != NULL;
+         g = backlog_file_after(q, g->id))
         report(s, &(struct backlog_change){.queue = q->number, .segment = g->id});
 }
 
@@ -403,6 +403,44 @@ backlog_apply_page_out(struct state *s,
     finish_page_out(s, q, page, &update);
 }
 
+/* --- Statistics --- */
+
+/* Returns true if a STATS_SEAL record may append to g, which is NULL for a new segment. */
+static bool
+accepts_stats(const struct backlog_segment *g)
+{
+    return g == NULL || (backlog_is_stats(g) && g->size_bytes < BACKLOG_SEGMENT_BYTES);
+}
+
+void
+backlog_append_stats(
+    struct state *s, struct queue *q, uint64_t id, struct blob *block, uint64_t now_ms)
+{
+    const struct backlog_segment empty = {
+        .queue = q->number, .id = id, .stream.kind = BACKLOG_STATS};
+    struct message m = {.queue = q,
+                        .state = MESSAGE_WAITING,
+                        .fields = message_fields_default(),
+                        .ready_ms = now_ms,
+                        .body = block};
+    m.fields.type = BODY_BINARY;
+    m.fields.received_ms = now_ms;
+    m.fields.body_size = block->size;
+    m.fields.body_crc = crc32c(0, block->data, block->size);
+
+    struct segment_update update = {.old = backlog_find(q, id)};
+    struct bytes scratch = {0};
+    assert(accepts_stats(update.old) &&
+           "the STATS_SEAL record does not match its segment");
+    update.now = copy_segment(update.old != NULL ? update.old : &empty, 0);
+    update.appended = blob_new(stored_message_size(&m));
+    update.appended->size = 0;
+    append_message(&update, &scratch, &m);
+    install(s, q, &update);
+    bytes_fini(&scratch);
+    blob_put(block);
+}
+
 /* --- Page-in --- */
 
 /* Returns how many messages remain in the segment with a number below `end`. */
@@ -448,7 +486,7 @@ prepare_page_in(const struct queue *q,
                 struct segment_update *update)
 {
     struct backlog_segment *old = backlog_find(q, page->segment);
-    if (old == NULL)
+    if (old == NULL || backlog_is_stats(old))
         return "the record refers to an unknown segment";
     if (page->front.number < old->front.number || page->front.number > old->count)
         return "the record moves a segment's front out of its range";
@@ -558,6 +596,9 @@ backlog_mismatch(const struct queue *q, const struct record *record)
             fault = compare_page_out(&record->page_out, &update);
     } else if (record->type == RECORD_PAGE_IN) {
         fault = prepare_page_in(q, &record->page_in, &update);
+    } else if (record->type == RECORD_STATS_SEAL) {
+        if (!accepts_stats(backlog_find(q, record->stats_segment)))
+            fault = "the record does not continue its segment";
     } else {
         for (size_t at = 0; at < record->segments.size; at += sizeof(uint64_t))
             if (backlog_find(q, get_u64(record->segments.data + at)) == NULL)

@@ -91,11 +91,11 @@ mix_queue(uint64_t h, const struct queue *q)
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
          n = tree_next(n))
         h = mix_session(h, CONTAINER_OF(n, struct session, in_session_order));
-    h = digest_mix(h, (uint64_t)stats_history_crc(q->stats) << 32 |
-                          stats_history_crc(q->usage));
-    h = digest_producers(h, q);
-    h = digest_mix(h, stats_history_row_count(q->stats));
-    return digest_mix(h, stats_history_row_count(q->usage));
+    h = digest_mix_bytes(digest_mix(h, q->stats->first_day),
+                         stats_history_rows(q->stats));
+    h = digest_mix_bytes(digest_mix(h, q->usage->first_day),
+                         stats_history_rows(q->usage));
+    return digest_producers(h, q);
 }
 
 static uint64_t
@@ -154,9 +154,9 @@ static uint64_t
 sum_segments(const struct queue *q)
 {
     uint64_t sum = 0;
-    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n))
-        sum += digest_backlog_segment(
-            CONTAINER_OF(n, struct backlog_segment, in_segments));
+    for (const struct backlog_segment *g = backlog_file_after(q, 0); g != NULL;
+         g = backlog_file_after(q, g->id))
+        sum += digest_backlog_segment(g);
     return sum;
 }
 

@@ -465,6 +465,8 @@ index_add_queue(struct state *s, struct queue *q)
     s->messages_bytes += queue_resident_bytes(q) - q->counts.shared_bytes;
     s->backlog_segments += q->segments.count;
     s->backlog_bytes += q->counts.segment_bytes;
+    s->stats_segments += q->stats_segments.count;
+    s->stats_bytes += q->stats_bytes;
     s->dedups += q->dedups.count;
     s->producers += q->producers.count;
     s->producers_bytes += q->producers_bytes;
@@ -493,6 +495,8 @@ index_remove_queue(struct state *s, struct queue *q)
     s->messages_bytes -= queue_resident_bytes(q) - q->counts.shared_bytes;
     s->backlog_segments -= q->segments.count;
     s->backlog_bytes -= q->counts.segment_bytes;
+    s->stats_segments -= q->stats_segments.count;
+    s->stats_bytes -= q->stats_bytes;
     s->dedups -= q->dedups.count;
     s->producers -= q->producers.count;
     s->producers_bytes -= q->producers_bytes;

@@ -293,6 +293,9 @@ struct queue {
      * by each segment's first remaining message. */
     struct tree segments;
     struct tree streams;
+    struct tree
+        stats_segments;   /* The statistics segments by id, which is oldest first. */
+    uint64_t stats_bytes; /* The total size of their files. */
     struct tree session_order; /* Sessions by number. */
     struct map dedups; /* The deduplication ids of recent publishes (queue/dedup.h). */
     struct tree dedup_order;

@@ -44,6 +44,7 @@ record_type_name(enum record_type type)
         [RECORD_SESSION_RECEIVED] = "session-received",
         [RECORD_STATS_ROW] = "stats-row",
         [RECORD_USAGE_ROW] = "usage-row",
+        [RECORD_STATS_SEAL] = "stats-seal",
         [RECORD_HISTORY_TRIM] = "history-trim",
         [RECORD_FORMAT_VERSION] = "format-version",
         [RECORD_REDRIVE] = "redrive",
@@ -412,6 +413,9 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_USAGE_ROW:
         put_row(out, record->usage.at_secs, record->usage.columns, USAGE_COLUMNS);
         bytes_put_u8(out, record->usage.has_ipv4);
+        break;
+    case RECORD_STATS_SEAL:
+        bytes_put_u64(out, record->stats_segment);
         break;
     case RECORD_HISTORY_TRIM:
         bytes_put_u64(out, record->before_day);
@@ -857,6 +861,9 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_USAGE_ROW:
         record->usage.at_secs = get_row(r, record->usage.columns, USAGE_COLUMNS);
         record->usage.has_ipv4 = read_u8(r);
+        return ST_OK;
+    case RECORD_STATS_SEAL:
+        record->stats_segment = read_u64(r);
         return ST_OK;
     case RECORD_HISTORY_TRIM:
         record->before_day = read_u64(r);

@@ -74,6 +74,8 @@ struct record {
         struct slice metadata; /* For METADATA_SET, the encoded map. */
         struct record_stats_row stats;
         struct record_usage_row usage;
+        /* For STATS_SEAL, the id of the segment, or 0 to discard the older half of the rows. */
+        uint64_t stats_segment;
         struct {
             /* For HISTORY_TRIM, the first day to keep, in days since 1970. */
             uint64_t before_day;

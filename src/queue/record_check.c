@@ -378,6 +378,8 @@ fields_are_valid(const struct record *record)
         return is_time(record->stats.at_secs);
     case RECORD_USAGE_ROW:
         return is_time(record->usage.at_secs) && record->usage.has_ipv4 <= 1;
+    case RECORD_STATS_SEAL:
+        return true;
     case RECORD_HISTORY_TRIM:
         return is_time(record->before_day) && record->trim_usage <= 1;
     case RECORD_TYPE_COUNT:

@@ -40,6 +40,7 @@ enum record_type {
     RECORD_SESSION_RECEIVED = 19,
     RECORD_STATS_ROW = 20,
     RECORD_USAGE_ROW = 21,
+    RECORD_STATS_SEAL = 22, /* Moves statistics and usage rows to a segment file. */
     /* Deletes the statistics or usage rows before a given day. */
     RECORD_HISTORY_TRIM = 24,
     RECORD_FORMAT_VERSION = 25, /* Raises the cluster's format version. */

@@ -374,9 +374,7 @@ load_history(struct snapshot_loader *l, struct reader *r)
     uint8_t is_usage = read_u8(r);
     if (r->bad || q == NULL || number != q->number || is_usage > 1)
         return ST_CORRUPT;
-    enum status status = stats_history_block_decode(is_usage ? q->usage : q->stats, r);
-    if (status == ST_OK && !reader_done(r))
-        status = ST_CORRUPT;
+    enum status status = stats_history_decode(is_usage ? q->usage : q->stats, r);
     l->counts.blocks += status == ST_OK;
     return status;
 }

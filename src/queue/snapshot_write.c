@@ -191,14 +191,13 @@ static void
 write_history(struct snapshot *snapshot, const struct queue *q, bool is_usage)
 {
     const struct stats_history *history = is_usage ? q->usage : q->stats;
-    size_t count = stats_history_block_count(history);
-    for (size_t i = 0; i < count; i++) {
-        queue_number_put(&snapshot->scratch, q->number);
-        bytes_put_u8(&snapshot->scratch, is_usage);
-        stats_history_block_encode(history, i, &snapshot->scratch);
-        write_frame(snapshot, SNAPSHOT_HISTORY, slice_of(NULL, 0));
-        snapshot->counts.blocks++;
-    }
+    if (history->row_count == 0 && history->first_day == 0)
+        return;
+    queue_number_put(&snapshot->scratch, q->number);
+    bytes_put_u8(&snapshot->scratch, is_usage);
+    stats_history_encode(history, &snapshot->scratch);
+    write_frame(snapshot, SNAPSHOT_HISTORY, slice_of(NULL, 0));
+    snapshot->counts.blocks++;
 }
 
 static void
@@ -331,9 +330,8 @@ write_trailer(struct snapshot *snapshot)
 static void
 hold_segments(struct snapshot *snapshot, const struct queue *q)
 {
-    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
-        struct backlog_segment *g =
-            CONTAINER_OF(n, struct backlog_segment, in_segments);
+    for (struct backlog_segment *g = backlog_file_after(q, 0); g != NULL;
+         g = backlog_file_after(q, g->id)) {
         g->refs++;
         snapshot->segments[snapshot->segment_count++] = g;
     }
@@ -349,7 +347,7 @@ snapshot_begin(struct state *s)
     snapshot->frame_digest = digest_frame(s);
     snapshot->queues = mem_calloc(s->queue_count, sizeof(struct queue *));
     snapshot->segments =
-        mem_calloc(s->backlog_segments, sizeof(struct backlog_segment *));
+        mem_calloc(backlog_file_count(s), sizeof(struct backlog_segment *));
     list_init(&snapshot->ready);
     s->snapshot = snapshot;
     s->snapshot_generation++;

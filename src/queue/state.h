@@ -97,8 +97,10 @@ struct state {
     /* The size of the topic message data that subscriptions share (queue/shared.h).
      * Each message counts once. */
     uint64_t shared_bytes;
-    uint64_t backlog_segments; /* The number of segments of all queues. */
+    uint64_t backlog_segments; /* The number of segments with messages. */
     uint64_t backlog_bytes;    /* The total size of those segments' files. */
+    uint64_t stats_segments;   /* The number of statistics segments. */
+    uint64_t stats_bytes;      /* The total size of their files. */
     /* The total memory of the messages in dedicated queues, which are the queues
      * that the command `subscription create` has created. Shared data counts once. A
      * deleted queue counts until it is freed. */

@@ -2,6 +2,7 @@
  * The check traverses all objects and recomputes every counter. */
 #include "queue/state.h"
 
+#include "queue/backlog.h"
 #include "queue/backlog_internal.h"
 #include "queue/dedup.h"
 #include "queue/keys.h"
@@ -261,8 +262,16 @@ check_segments(struct walk *walk)
                          g->id);
         backlog_count(&walk->counts, g);
     }
+    uint64_t stats_bytes = 0;
+    for (const struct backlog_segment *g = backlog_stats_after(q, 0); g != NULL;
+         g = backlog_stats_after(q, g->id)) {
+        if (!backlog_is_stats(g) || !backlog_segment_is_valid(g))
+            return fails(walk, "statistics segment %" PRIu64 " is invalid", g->id);
+        stats_bytes += g->size_bytes;
+    }
     const struct queue_counts *is = &walk->counts;
-    return check_count(walk, "segments in streams", q->streams.count,
+    return check_count(walk, "statistics bytes", q->stats_bytes, stats_bytes) &&
+           check_count(walk, "segments in streams", q->streams.count,
                        q->segments.count) &&
            check_count(walk, "paged-out messages", q->counts.paged, is->paged) &&
            check_count(walk, "paged-out dead letters", q->counts.paged_dead,
@@ -361,8 +370,8 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
         last = q->number;
         count++;
         bytes += queue_resident_bytes(q) - q->counts.shared_bytes;
-        segments += q->segments.count;
-        segment_bytes += q->counts.segment_bytes;
+        segments += q->segments.count + q->stats_segments.count;
+        segment_bytes += q->counts.segment_bytes + q->stats_bytes;
         dedups += q->dedups.count;
         producers += q->producers.count;
         producers_bytes += q->producers_bytes;
@@ -380,9 +389,9 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
            check_count(&walk, "producers of all queues", s->producers, producers) &&
            check_count(&walk, "bytes of all producers", s->producers_bytes,
                        producers_bytes) &&
-           check_count(&walk, "segments of all queues", s->backlog_segments,
+           check_count(&walk, "segments of all queues", backlog_file_count(s),
                        segments) &&
-           check_count(&walk, "segment bytes of all queues", s->backlog_bytes,
+           check_count(&walk, "segment bytes of all queues", backlog_file_bytes(s),
                        segment_bytes) &&
            check_count(&walk, "queue names", s->by_name.count, count) &&
            check_count(&walk, "queues in the name tree", s->names.count, count) &&
@@ -412,8 +421,8 @@ check_queue_ranges(const struct state *s, const struct queue *q, char *fault)
         if (q->settings[id] > setting_hard_max(id))
             return fails(&walk, "%s is %" PRIu64 ", but the maximum is %" PRIu64,
                          setting_info(id)->name, q->settings[id], setting_hard_max(id));
-    if (stats_history_last_secs(q->stats) > s->timestamp_ms / 1000 ||
-        stats_history_last_secs(q->usage) > s->timestamp_ms / 1000)
+    if (q->stats->last.at_secs > s->timestamp_ms / 1000 ||
+        q->usage->last.at_secs > s->timestamp_ms / 1000)
         return fails(&walk, "a statistics or usage row is later than the cluster time");
     if (t != NULL && !(check_headroom(&walk, "the last publish time", t->last_ms,
                                       RECORD_TIME_LIMIT) &&

@@ -226,7 +226,7 @@ forget(struct state *s, const struct undo_record *undo)
         blob_put(undo->metadata.old);
         break;
     case UNDO_TRIM:
-        stats_history_free(undo->history.cut);
+        stats_history_free(undo->history.history);
         break;
     case UNDO_SESSION:
     case UNDO_SESSION_NEW:
@@ -354,7 +354,8 @@ undo_one(struct state *s, const struct undo_record *undo)
         stats_history_remove_last(undo->history.history);
         break;
     case UNDO_TRIM:
-        stats_history_uncut(undo->history.history, undo->history.cut);
+        stats_history_free(*undo->history.field);
+        *undo->history.field = undo->history.history;
         break;
     case UNDO_EPOCH:
         s->epoch_leader = undo->epoch.old_leader;

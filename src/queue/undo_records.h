@@ -31,7 +31,7 @@ enum undo_kind {
     UNDO_FENCE,
     UNDO_METADATA,
     UNDO_ROW,  /* A stats history row was added. */
-    UNDO_TRIM, /* Stats history rows were trimmed. */
+    UNDO_TRIM, /* Stats history rows were sealed or trimmed. */
     UNDO_EPOCH,
     UNDO_FORMAT_VERSION,
     UNDO_MSG_HISTORY,  /* An event was added to a message history. */
@@ -110,8 +110,9 @@ struct undo_record {
         } metadata;
         struct {
             struct stats_history *history;
-            /* The rows that were trimmed, for UNDO_TRIM. The undo record owns them. */
-            struct stats_history *cut;
+            /* For UNDO_TRIM, the queue's field that pointed to `history`, which the undo record now
+             * owns. */
+            struct stats_history **field;
         } history;
         struct {
             uint64_t old_leader;

@@ -17,6 +17,10 @@ found_cb(void *ctx, const struct backlog_segment *g)
 {
     struct catch_up *c = ctx;
     struct listed_segment listed = backlog_listed(g);
+    /* Statistics must not delay the node's return to the quorum. The store fetches them after the
+     * installation. */
+    if (backlog_is_stats(g))
+        return;
     listed.last_ms = uuid7_ms(&g->min_id);
     bytes_put(&c->offered, &listed, sizeof listed);
 }

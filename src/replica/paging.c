@@ -77,7 +77,8 @@ connect_state(struct replica *r)
 {
     r->state->backlog_cb = change_cb;
     r->state->backlog_ctx = r;
-    return storage_activate(&r->stores[STORE_BACKLOG], r->state->backlog_segments > 0);
+    return storage_activate(&r->stores[STORE_BACKLOG],
+                            backlog_file_count(r->state) > 0);
 }
 
 void

@@ -2,6 +2,7 @@
  * their segment stores. The broker divides that space (broker/disk_space.h). */
 #include "base/minmax.h"
 #include "broker/disk_space.h"
+#include "queue/backlog.h"
 #include "replica/internal.h"
 #include "store/listing.h"
 
@@ -105,7 +106,7 @@ update_backlog_space(struct replica *r)
     if (!storage_activate(&r->stores[STORE_BACKLOG], has_archives))
         return;
     struct disk_space space =
-        space_of_majority(r, STORE_BACKLOG, r->state->backlog_bytes);
+        space_of_majority(r, STORE_BACKLOG, backlog_file_bytes(r->state));
     if (!has_archives)
         space.margin_bytes = queues_only_margin_bytes(space.margin_bytes);
     broker_set_free_space(r->broker, STORE_BACKLOG, space);

@@ -294,7 +294,7 @@ static bool
 has_segments(const struct replica *r, enum store_kind kind)
 {
     return kind == STORE_ARCHIVE ? archive_manifest_bytes(r->state) > 0
-                                 : r->state->backlog_segments > 0;
+                                 : backlog_file_count(r->state) > 0;
 }
 
 bool

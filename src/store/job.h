@@ -26,7 +26,7 @@ struct listed_segment {
     uint32_t crc;
     uint64_t last_ms; /* Archives only. The time of the newest message. */
     /* Backlogs only. The time at which the segment's first remaining message becomes
-     * deliverable, or UINT64_MAX for dead letters. If several segments are missing, the
+     * deliverable, or UINT64_MAX for dead letters and statistics. If several segments are missing, the
      * store fetches the one with the earliest time first. */
     uint64_t needed_ms;
 };

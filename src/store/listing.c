@@ -84,7 +84,9 @@ backlog_listed(const struct backlog_segment *g)
         .name = {g->queue, g->id},
         .size_bytes = g->size_bytes,
         .crc = g->crc,
-        .needed_ms = g->stream.kind == BACKLOG_DEAD ? UINT64_MAX : g->front.ready_ms,
+        .needed_ms = g->stream.kind == BACKLOG_DEAD || backlog_is_stats(g)
+                         ? UINT64_MAX
+                         : g->front.ready_ms,
     };
 }
 
@@ -92,11 +94,11 @@ void
 backlog_listing_make(const struct state *s, struct store_listing *ret_listing)
 {
     struct store_listing l = {0};
-    l.segments = mem_alloc(s->backlog_segments * sizeof *l.segments);
+    l.segments = mem_alloc(backlog_file_count(s) * sizeof *l.segments);
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        for (const struct backlog_segment *g = backlog_after(q, 0); g != NULL;
-             g = backlog_after(q, g->id))
+        for (const struct backlog_segment *g = backlog_file_after(q, 0); g != NULL;
+             g = backlog_file_after(q, g->id))
             l.segments[l.segment_count++] = backlog_listed(g);
     }
     *ret_listing = l;

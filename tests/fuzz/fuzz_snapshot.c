@@ -159,10 +159,9 @@ check_scanner(struct slice snapshot, size_t chunk_size, const struct state *load
         return;
     LIST_FOREACH (node, &loaded->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        for (struct tree_node *n = tree_first(&q->segments); n != NULL;
-             n = tree_next(n))
-            add_segment_cb(&expected,
-                           CONTAINER_OF(n, struct backlog_segment, in_segments));
+        for (const struct backlog_segment *g = backlog_file_after(q, 0); g != NULL;
+             g = backlog_file_after(q, g->id))
+            add_segment_cb(&expected, g);
     }
     require(whole.count == expected.count && whole.hash == expected.hash);
 }
@@ -183,27 +182,11 @@ take_snapshot(struct state *s, struct bytes *out)
 }
 
 static void
-row_cb(void *ctx, const struct stats_history_row *row)
-{
-    uint64_t *last_secs = ctx;
-    require(row->at_secs >= *last_secs);
-    *last_secs = row->at_secs;
-}
-
-static void
 check_history(const struct stats_history *h)
 {
-    uint64_t last_secs = 0;
-    uint64_t last_day = UINT64_MAX;
-    for (size_t i = 0; i < stats_history_block_count(h); i++) {
-        struct bytes block = {0};
-        stats_history_block_encode(h, i, &block);
-        uint64_t day = get_u64(block.data);
-        if (day != last_day)
-            stats_history_day(h, day, row_cb, &last_secs);
-        last_day = day;
-        bytes_fini(&block);
-    }
+    struct stats_history *copy = stats_history_tail(h, UINT32_MAX);
+    require(slice_equal(stats_history_rows(h), stats_history_rows(copy)));
+    stats_history_free(copy);
 }
 
 /* Checks that a loaded state cannot crash the node later, by applying an EPOCH record

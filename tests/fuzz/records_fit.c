@@ -403,6 +403,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_PAGE_OUT:
     case RECORD_PAGE_IN:
     case RECORD_SEGMENT_DROP:
+    case RECORD_STATS_SEAL:
         return state_missing_dependency(fit->state, record) == NULL;
     case RECORD_PRODUCER_SET:
     case RECORD_PRODUCER_DELETE:

@@ -184,6 +184,9 @@ enum broken {
     BROKEN_SHARED_LOSS,
     BROKEN_NODE_LOSS,
 
+    /* The mutants of tests/sim/checker_stats.c. */
+    BROKEN_STATS_SEAL,
+
     /* The mutants of tests/sim/checker_memory.c. */
     BROKEN_ADMIT_STORE,
     BROKEN_ADMIT_PROGRESS,

@@ -361,6 +361,8 @@ reported_admin(struct checker *k,
         reported_live(s, reply);
         break;
     case ADMIN_GETSTATS:
+        sim_check_stats(s, reply);
+        break;
     case ADMIN_GETUSAGE:
     case ADMIN_REDRIVE:
     case ADMIN_PURGE:

@@ -17,7 +17,8 @@
  *                   fetched the segment.
  *   keeps-copy      A node never gives up its copy (invariant P5).
  *   synced-removal  An entry that empties or drops a segment is synced (invariant P6).
- *   synced-append   An entry that pages out a message of durability 2 is synced.
+ *   synced-append   An entry that pages out a message of durability 2, or seals
+ *                   statistics, is synced.
  *   same-bytes      A PAGE_IN record contains the bytes that were paged out. */
 #include "checker.h"
 #include "replica/storage.h"
@@ -113,6 +114,8 @@ record_change(struct sim *s,
 {
     if (record->type == RECORD_PAGE_OUT)
         record_page_out(s, &record->page_out, at, is_sync);
+    if (record->type == RECORD_STATS_SEAL && record->stats_segment != 0 && !is_sync)
+        sim_violation(s, "synced-append: entry %" PRIu64 " is not synced", at.index);
     if (record->type == RECORD_PAGE_IN)
         return record_page_in(s, &record->page_in, at);
     if (record->type == RECORD_SEGMENT_DROP)

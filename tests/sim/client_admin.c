@@ -15,6 +15,8 @@ a_command(struct sim *s)
      * therefore sent while the fault plan forces a durability below 2. */
     if (sim_chance(s, 20) && sim_durability(s, 2) == 2)
         return ADMIN_SETCFG;
+    if (s->stats_us != 0 && sim_chance(s, 30))
+        return ADMIN_GETSTATS;
     return commands[sim_range(s, 0, sizeof commands / sizeof commands[0] - 1)];
 }
 
@@ -38,9 +40,12 @@ fill(struct sim *s, struct op *op, struct admin_fields *fields)
         fields->settings.items[0].id = SETTING_STATS_FREQUENCY_SECS;
         fields->settings.items[0].value = op->value;
         return true;
+    case ADMIN_GETSTATS:
+        fields->has_date = true;
+        fields->day = s->stats_day;
+        return true;
     case ADMIN_GETLIVESTATS:
     case ADMIN_GETCFG:
-    case ADMIN_GETSTATS:
     case ADMIN_GETUSAGE:
         return true;
     case ADMIN_REDRIVE: /* client_redrive.c performs redrives. */

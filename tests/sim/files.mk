@@ -16,6 +16,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker_memory.c \
 	tests/sim/checker_order.c \
 	tests/sim/checker_pull.c \
+	tests/sim/checker_stats.c \
 	tests/sim/checker_tasks.c \
 	tests/sim/checker_state.c \
 	tests/sim/checker_failover.c \
@@ -104,6 +105,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=waiting_report_all \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=publish_one \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
+	-Wl,--wrap=stats_block_new \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \
 	-Wl,--wrap=memory_admit,--wrap=memory_available \
 	-Wl,--wrap=work_init,--wrap=work_start,--wrap=work_stop,--wrap=work_may_start,--wrap=work_may_continue \

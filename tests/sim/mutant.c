@@ -429,6 +429,9 @@ static const struct mutant mutants[] = {
     {.name = "no-key-rule",
      .what = "a key segment holds no resident messages back",
      .broken = BROKEN_KEY_RULE},
+    {.name = "seal-omits-row",
+     .what = "a block of statistics lacks its first row",
+     .broken = BROKEN_STATS_SEAL},
     /* The mutants of the memory admission. */
     {.name = "unadmitted-publish",
      .what = "messages are stored although memory is exhausted",

@@ -405,7 +405,7 @@ take_requests(struct sim *s, struct sim_node *n)
            (node = list_pop_front(&n->rpcs)) != NULL)
         replica_handle(n->replica, CONTAINER_OF(node, struct rpc_msg, in_queue));
     reply_passwords(n);
-    (void)s;
+    sim_add_stats(s, n);
 }
 
 /* Detects the end of recovery, and reports applied entries to the oracle. */

@@ -341,6 +341,8 @@ struct sim {
     /* The nodes' resident budget and segment size (struct broker_options). */
     uint64_t resident_bytes;
     uint32_t segment_bytes;
+    uint64_t stats_us;              /* When sim_add_stats() last added a row, or 0. */
+    uint32_t stats_day;             /* The day of that row. */
     uint64_t memory_short_us;       /* When a leader was last short of memory, or 0. */
     struct segment_model *segments; /* segments.h */
     struct oracle *oracle;
@@ -385,6 +387,12 @@ uint64_t sim_clock_gain_us(const struct sim *s);
 void sim_check_clock(struct sim *s, const struct sim_node *n);
 /* Checks that cluster time converges after the faults have ended. Call it periodically. */
 void sim_check_convergence(struct sim *s);
+
+/* checker_stats.c */
+/* Gives the node an artificial statistics row if it is the leader and a row is due. */
+void sim_add_stats(struct sim *s, struct sim_node *n);
+/* Checks the reply to a getstats request. */
+void sim_check_stats(struct sim *s, const struct reply *reply);
 
 /* checker_memory.c */
 /* Checks the node's memory after an iteration, and starts or ends a shortage. */

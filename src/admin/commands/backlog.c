@@ -80,6 +80,11 @@ put_queues(struct command *command, struct json_writer *w, const struct state *s
     json_put_u64(w, "segments", s->backlog_segments);
     json_put_u64(w, "resident_bytes", resident_bytes);
     json_put_u64(w, "budget_bytes", budget_bytes);
+    json_put_u64(w, "statistics_bytes", s->stats_bytes);
+    if (s->stats_segments > 0)
+        bytes_printf(&command->text,
+                     "statistics: %" PRIu64 " bytes in %" PRIu64 " segment%s\n",
+                     s->stats_bytes, s->stats_segments, plural(s->stats_segments));
     bytes_printf(&command->text,
                  "total: %" PRIu64 " bytes on disk in %" PRIu64 " queue%s, %" PRIu64
                  " bytes resident, ",
@@ -108,12 +113,16 @@ put_unreadable(struct command *command,
     json_object_begin(w, NULL);
     json_put_string(w, "queue", queue);
     json_put_string(w, "file", file);
-    json_put_u64(w, "messages", g->left.messages);
+    json_put_u64(w, "messages", backlog_message_count(g));
     json_put_bool(w, "lost", is_lost);
     json_object_end(w);
-    bytes_printf(&command->text, "%s: %s, with %u message%s of queue %s\n",
-                 is_lost ? "lost" : "unreadable", file, g->left.messages,
-                 plural(g->left.messages), queue);
+    if (backlog_is_stats(g))
+        bytes_printf(&command->text, "lost: %s, with statistics of queue %s\n", file,
+                     queue);
+    else
+        bytes_printf(&command->text, "%s: %s, with %u message%s of queue %s\n",
+                     is_lost ? "lost" : "unreadable", file, backlog_message_count(g),
+                     plural(backlog_message_count(g)), queue);
     return true;
 }
 
@@ -153,7 +162,7 @@ handle_backlog_status(struct command *command)
     json_put_u64(&w, "node", command->node->config->node_id);
     put_queues(command, &w, replica_state(r));
     store_status_put_nodes(command, &w, STORE_BACKLOG,
-                           replica_state(r)->backlog_segments > 0);
+                           backlog_file_count(replica_state(r)) > 0);
     unsigned unreadable = put_all_unreadable(command, &w, status);
     json_put_bool(&w, "failing", status->is_failing);
     json_object_end(&w);
@@ -219,7 +228,7 @@ handle_backlog_drop(struct command *command)
                      command->args[0]);
     } else if (command->options.is_dry_run) {
         describe_drop(command, state_queue(replica_state(n->replica), name.queue), 0,
-                      g->left.messages);
+                      backlog_message_count(g));
         command_reply(command);
     } else if (n->backlog_drop != NULL) {
         command_refuse(

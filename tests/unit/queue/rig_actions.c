@@ -348,11 +348,11 @@ act_session(struct rig *rig, struct queue *q)
 static void
 act_admin(struct rig *rig, struct queue *q)
 {
-    static const enum record_type types[] = {RECORD_LOGIN_SET,    RECORD_SETTINGS_SET,
-                                             RECORD_STATS_ROW,    RECORD_USAGE_ROW,
-                                             RECORD_HISTORY_TRIM, RECORD_QUEUE_PAUSE,
-                                             RECORD_METADATA_SET, RECORD_QUEUE_FENCE};
-    struct record record = rig_sample(types[rig_random(rig, 8)]);
+    static const enum record_type types[] = {
+        RECORD_LOGIN_SET,    RECORD_SETTINGS_SET, RECORD_STATS_ROW,
+        RECORD_USAGE_ROW,    RECORD_HISTORY_TRIM, RECORD_QUEUE_PAUSE,
+        RECORD_METADATA_SET, RECORD_QUEUE_FENCE,  RECORD_STATS_SEAL};
+    struct record record = rig_sample(types[rig_random(rig, 9)]);
     record.queue = q->number;
     if (record.type == RECORD_METADATA_SET)
         /* Keep none, one or both of the sample's entries, which have 12 and 11 bytes. */
@@ -372,6 +372,8 @@ act_admin(struct rig *rig, struct queue *q)
     }
     if (record.type == RECORD_USAGE_ROW)
         record.usage.at_secs = rig->now_ms / 1000 * 50;
+    if (record.type == RECORD_STATS_SEAL)
+        record.stats_segment = rig_random(rig, 3) * ((UINT64_C(1) << 60) + q->number);
     if (record.type == RECORD_HISTORY_TRIM) {
         record.trim_usage = (uint8_t)rig_random(rig, 2);
         record.before_day = rig->now_ms / 1000 * 50 / 86400 - rig_random(rig, 3);

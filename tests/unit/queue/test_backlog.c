@@ -110,6 +110,8 @@ START_TEST(paging_out_and_in_restores_every_field_of_a_message)
     commit();
     LIST_FOREACH (node, &rig.a->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        while (q->stats_segments.count > 0)
+            rig_drop_segment(&rig, backlog_stats_last(q));
         while (q->segments.count > 0)
             rig_page_in(&rig, rig_pick_segment(&rig, q), UINT32_MAX, 1);
         uint64_t digest = state_digest(rig.a);
