@@ -34,6 +34,7 @@ queue_create(struct state *s,
     struct queue *q = queue_new(number);
     tenant_adopt(s, q, create->owner);
     q->tier = create->tier;
+    q->snapshot_generation = s->snapshot_generation;
     memcpy(q->name, create->name.data, create->name.size);
     q->created_ms = q->changed_ms = now_ms;
     memcpy(q->settings, create->settings, sizeof q->settings);

@@ -19,6 +19,7 @@
 #include "queue/metadata.h"
 #include "queue/producer.h"
 #include "queue/shared.h"
+#include "queue/snapshot_write.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
 #include "queue/topic.h"
@@ -450,6 +451,8 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
     }
     struct queue *q = state_queue(s, record->queue);
     assert(q != NULL && "the record refers to an unknown queue");
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     apply_in_queue(s, q, record, timestamp_ms);
 }
 

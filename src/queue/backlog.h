@@ -107,9 +107,9 @@ struct backlog_leader_fields {
 struct backlog_segment {
     struct tree_node in_segments; /* The node in q->segments or q->stats_segments. */
     struct tree_node in_streams;  /* The node in q->streams. */
-    /* The reference count. The manifest, the undo log and a snapshot in progress can each
-     * hold a reference. */
+    /* The reference count. The manifest and the undo log can each hold a reference. */
     uint32_t refs;
+    uint32_t snapshot_generation; /* See message.snapshot_generation. */
     struct backlog_leader_fields leader;
     uint64_t queue; /* The queue number. */
     uint64_t id;

@@ -2,7 +2,7 @@
  *
  * Each operation has two phases. The first phase checks the record against the queue and
  * builds the segment's next manifest entry without changing the state. The second phase moves
- * the messages and installs that entry. The undo log and a snapshot in progress keep
+ * the messages and installs that entry. The undo log keeps
  * references to old entries, which is why entries are replaced instead of modified. */
 #include "queue/backlog.h"
 
@@ -12,6 +12,7 @@
 #include "queue/envelope.h"
 #include "queue/import.h"
 #include "queue/move.h"
+#include "queue/snapshot_write.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -110,9 +111,13 @@ commit(struct state *s, struct segment_update *update)
 static void
 install(struct state *s, struct queue *q, struct segment_update *update)
 {
+    if (s->snapshot != NULL && update->old != NULL)
+        snapshot_touch_segment(s->snapshot, q, update->old);
     backlog_swap(s, q, update->old, update->now);
-    if (update->now != NULL)
+    if (update->now != NULL) {
         update->now->refs++;
+        update->now->snapshot_generation = s->snapshot_generation;
+    }
     struct undo_record *undo = undo_log_add(s, UNDO_BACKLOG);
     if (undo == NULL) {
         commit(s, update);

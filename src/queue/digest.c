@@ -17,6 +17,7 @@
 #include "queue/events.h"
 #include "queue/producer.h"
 #include "queue/stats_history.h"
+#include "queue/subscription.h"
 #include "queue/task.h"
 #include "queue/tenant.h"
 #include "queue/topic.h"
@@ -35,9 +36,10 @@ digest_mix_bytes(uint64_t h, struct slice s)
     return digest_mix(h, last);
 }
 
-static uint64_t
-mix_session(uint64_t h, const struct session *x)
+uint64_t
+digest_session(const struct session *x)
 {
+    uint64_t h = digest_mix(DIGEST_SEED, x->queue->number);
     uint64_t flags = (uint64_t)x->has_prev | (uint64_t)x->is_saved << 1 |
                      (uint64_t)x->has_received << 2 | (uint64_t)x->is_link << 3;
     h = digest_mix(h, x->number);
@@ -58,9 +60,10 @@ mix_login(uint64_t h, const struct login_secret *login)
     return digest_mix_bytes(h, slice_of(login->hash, LOGIN_HASH_BYTES));
 }
 
-static uint64_t
-mix_queue(uint64_t h, const struct queue *q)
+uint64_t
+digest_queue(const struct queue *q)
 {
+    uint64_t h = DIGEST_SEED;
     h = digest_mix(h, (uint64_t)q->is_dedicated << 41 | (uint64_t)q->is_paused << 40 |
                           (uint64_t)q->number << 8 | (uint64_t)q->tier);
     h = digest_mix_bytes(h, slice_from_text(q->name));
@@ -87,15 +90,12 @@ mix_queue(uint64_t h, const struct queue *q)
     if (q->topic != NULL)
         h = digest_topic(h, q->topic);
     h = digest_mix(h, q->next_session);
-    h = digest_mix(h, q->session_order.count);
-    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
-         n = tree_next(n))
-        h = mix_session(h, CONTAINER_OF(n, struct session, in_session_order));
     h = digest_mix_bytes(digest_mix(h, q->stats->first_day),
                          stats_history_rows(q->stats));
     h = digest_mix_bytes(digest_mix(h, q->usage->first_day),
                          stats_history_rows(q->usage));
-    return digest_producers(h, q);
+    h = digest_mix(digest_mix(h, q->notified.dead_ms), q->notified.dead_since);
+    return digest_mix(digest_mix(h, q->notified.missed_ms), q->notified.missed_since);
 }
 
 static uint64_t
@@ -123,9 +123,25 @@ digest_frame(const struct state *s)
         h = digest_mix(h, s->next_key);
     for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n))
         h = mix_access(h, &CONTAINER_OF(n, struct stored_access, in_access)->fields);
-    LIST_FOREACH (node, &s->queues)
-        h = mix_queue(h, CONTAINER_OF(node, struct queue, in_state));
     return digest_events(h, s);
+}
+
+uint64_t
+digest_all_queues(const struct state *s)
+{
+    uint64_t sum = 0;
+    LIST_FOREACH (node, &s->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        sum += digest_queue(q);
+        for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
+             n = tree_next(n))
+            sum += digest_session(CONTAINER_OF(n, struct session, in_session_order));
+        for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;)
+            sum += digest_producer(q, p);
+        for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++)
+            sum += digest_subscription(q->topic->subscriptions[i]);
+    }
+    return sum;
 }
 
 static uint64_t
@@ -161,15 +177,15 @@ sum_segments(const struct queue *q)
 }
 
 uint64_t
-digest_join(uint64_t frame, uint64_t messages)
+digest_join(uint64_t frame, uint64_t objects)
 {
-    return digest_mix(frame, messages);
+    return digest_mix(frame, objects);
 }
 
 uint64_t
 state_digest(const struct state *s)
 {
-    uint64_t sum = 0;
+    uint64_t sum = digest_all_queues(s);
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         sum += sum_messages(&q->messages) + sum_messages(&q->dead) + sum_dedups(q) +

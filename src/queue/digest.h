@@ -36,11 +36,16 @@ digest_mix_and_free(uint64_t h, struct bytes *bytes)
     return h;
 }
 
-/* Returns the digest of the state without its messages, deduplication ids and backlog
- * segments, which digest_message(), digest_dedup() and digest_backlog_segment() cover. */
+/* Returns the digest of the state without its queues. */
 uint64_t digest_frame(const struct state *s);
-/* Returns the state digest, given the result of digest_frame() and the sum of the
- * digests of all messages, deduplication ids and backlog segments. */
-uint64_t digest_join(uint64_t frame, uint64_t messages);
+/* Returns the digest of a queue's own fields (queue/snapshot_write.h). */
+uint64_t digest_queue(const struct queue *q);
+/* Returns the digest of a session without its messages. */
+uint64_t digest_session(const struct session *x);
+/* Returns the sum of the digests of all queues, sessions, producers and subscriptions. */
+uint64_t digest_all_queues(const struct state *s);
+/* Returns the state digest, given the result of digest_frame() and the sum of digest_all_queues()
+ * and the digests of all messages, deduplication ids and backlog segments. */
+uint64_t digest_join(uint64_t frame, uint64_t objects);
 
 #endif

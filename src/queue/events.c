@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "queue/digest.h"
 #include "queue/record_check.h"
+#include "queue/snapshot_write.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -291,6 +292,8 @@ next_ordinal(const struct series *series)
 static void
 drop(struct state *s, struct stored_event *e)
 {
+    if (s->snapshot != NULL)
+        snapshot_touch_event(s->snapshot, e);
     struct undo_record *undo = undo_log_add(s, UNDO_EVENT_GONE);
     remove_event(s->events, e);
     if (undo != NULL)
@@ -322,6 +325,8 @@ evict_for(struct state *s, const struct stored_event *e)
 static struct notified *
 touch_notified(struct state *s, struct queue *q)
 {
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     struct undo_record *undo = undo_log_add(s, UNDO_NOTIFIED);
     if (undo != NULL) {
         undo->notified.queue = q;
@@ -355,6 +360,7 @@ events_add(struct state *s, const struct record_event *fields)
     struct stored_event *e = stored_new(slice_of(frame.data, frame.size));
     assert(e != NULL && "the leader created an event that cannot be decoded");
     bytes_fini(&frame);
+    e->snapshot_generation = s->snapshot_generation;
     uint32_t dropped = evict_for(s, e);
     insert_event(s->events, e);
     struct undo_record *undo = undo_log_add(s, UNDO_EVENT_NEW);
@@ -423,11 +429,24 @@ events_decode(struct reader *r, struct record_event *ret_fields)
         r->bad = true;
 }
 
+/* Returns true if a loaded event has an unused number and is the newest of its series. A snapshot
+ * writes an event early if it is evicted, but that event is always the oldest of its series. */
+static bool
+continues_series(const struct state *s, const struct stored_event *e)
+{
+    const struct series *series = find_series(s->events, &e->fields);
+    return e->number > 0 &&
+           tree_find(&s->events->all, &e->number, compare_number_key) == NULL &&
+           (series == NULL ||
+            CONTAINER_OF(series->events.head.prev, struct stored_event, in_series)
+                    ->number < e->number);
+}
+
 enum status
 snapshot_event_get(struct state *s, struct reader *r)
 {
     struct stored_event *e = stored_new(read_slice(r, reader_left(r)));
-    if (e == NULL || e->number < next_number(s) || e->number >= RECORD_NUMBER_LIMIT ||
+    if (e == NULL || !continues_series(s, e) || e->number >= RECORD_NUMBER_LIMIT ||
         !has_capacity(s->events, e)) {
         mem_free(e);
         return ST_CORRUPT;
@@ -470,11 +489,5 @@ snapshot_notified_get(struct queue *q, struct reader *r)
 uint64_t
 digest_events(uint64_t h, const struct state *s)
 {
-    LIST_FOREACH (node, &s->queues) {
-        const struct notified *notified =
-            &CONTAINER_OF(node, struct queue, in_state)->notified;
-        h = digest_mix(digest_mix(h, notified->dead_ms), notified->dead_since);
-        h = digest_mix(digest_mix(h, notified->missed_ms), notified->missed_since);
-    }
     return digest_mix(h, s->events->digest);
 }

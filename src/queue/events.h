@@ -27,7 +27,8 @@ struct stored_event {
     /* The number of earlier events with the same actor and action, including evicted
      * events. */
     uint64_t ordinal;
-    struct record_event fields; /* The slices point into bytes[]. */
+    struct record_event fields;   /* The slices point into bytes[]. */
+    uint32_t snapshot_generation; /* See message.snapshot_generation. */
     uint32_t size_bytes;
     uint8_t bytes[]; /* The encoded event, exactly as a snapshot stores it. */
 };
@@ -99,8 +100,7 @@ bool snapshot_notified_put(struct bytes *out, const struct notified *notified);
  * ST_CORRUPT if q is NULL or the frame is invalid or repeated. */
 enum status snapshot_notified_get(struct queue *q, struct reader *r) MUST_USE;
 
-/* Mixes all events and each queue's struct notified into the hash h and returns the
- * result. */
+/* Mixes all events into the digest h, in constant time. */
 uint64_t digest_events(uint64_t h, const struct state *s);
 
 #endif

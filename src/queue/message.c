@@ -8,6 +8,7 @@
 #include "queue/move.h"
 #include "queue/producer.h"
 #include "queue/shared.h"
+#include "queue/snapshot_write.h"
 
 #include <assert.h>
 
@@ -114,6 +115,8 @@ message_assign(struct state *s, struct message *m, struct session *to, uint64_t 
     position.consumer = to;
     position.since = to->next_unacked;
     if (m->fields.durability > 0) {
+        if (s->snapshot != NULL)
+            snapshot_touch_session(s->snapshot, to);
         session_received(s, to);
         to->next_unacked++;
     }

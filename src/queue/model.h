@@ -161,6 +161,7 @@ struct session {
     struct credential credential; /* The credential that last opened or resumed it. */
     uint32_t capacity;
     uint32_t unacked_count;
+    uint32_t snapshot_generation; /* See message.snapshot_generation. */
     bool has_prev;
     bool is_saved;
     /* True for an AMQP link, which ends with its connection and cannot be resumed. */
@@ -327,7 +328,8 @@ struct queue {
     struct queue_totals totals; /* The counters for metrics. Leader only. */
     struct stats_history *stats;
     struct stats_history *usage;
-    /* The generation number of the last snapshot that includes this queue. */
+    /* The generation number of the last snapshot that has written the queue's own
+     * fields or must skip the queue. */
     uint32_t snapshot_generation;
     /* True if the queue was removed from the state but is still referenced (`pins`). */
     bool is_deleted;

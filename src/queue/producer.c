@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "queue/digest.h"
 #include "queue/record_check.h"
+#include "queue/snapshot_write.h"
 #include "queue/undo_records.h"
 
 #define RING_MIN 2u
@@ -72,6 +73,12 @@ struct producer *
 producer_find(const struct queue *q, uint64_t number)
 {
     return producer_of(tree_find(&q->producers, &number, compare_number));
+}
+
+struct producer *
+producer_after(const struct queue *q, uint64_t number)
+{
+    return producer_of(tree_lower(&q->producers, &number, true, compare_number));
 }
 
 struct producer *
@@ -247,8 +254,11 @@ producer_set(struct state *s, struct queue *q, const struct record_producer *fie
     enum producer_change change = p == NULL ? PRODUCER_CREATED : PRODUCER_UPDATED;
     if (p == NULL) {
         p = producer_new(fields);
+        p->snapshot_generation = s->snapshot_generation;
         insert(s, q, p);
     }
+    if (s->snapshot != NULL)
+        snapshot_touch_producer(s->snapshot, q, p);
     struct producer_fields old = p->fields;
     p->fields.generation = fields->generation;
     p->fields.used_ms = fields->used_ms;
@@ -264,6 +274,8 @@ producer_delete(struct state *s, struct queue *q, const struct uuid *id)
     struct producer *p = producer_find(q, uuid7_sequence(id));
     if (p == NULL)
         return;
+    if (s->snapshot != NULL)
+        snapshot_touch_producer(s->snapshot, q, p);
     unlink_producer(s, q, p);
     record_change(s, q, p, PRODUCER_DELETED, &p->fields);
 }
@@ -277,6 +289,8 @@ producer_add_publish(struct state *s,
     struct producer *p = producer_find(q, sequence->producer);
     if (p == NULL || sequence->seq <= producer_last_seq(p))
         return;
+    if (s->snapshot != NULL)
+        snapshot_touch_producer(s->snapshot, q, p);
     struct producer_fields old = p->fields;
     p->fields.used_ms = publish->fields.received_ms;
     forget_through(p, sequence->forgotten);
@@ -313,16 +327,15 @@ producer_commit_undo(const struct undo_record *undo)
 /* --- Digest, check and snapshot --- */
 
 uint64_t
-digest_producers(uint64_t h, const struct queue *q)
+digest_producer(const struct queue *q, const struct producer *p)
 {
-    for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;) {
-        h = digest_mix(digest_mix_id(h, &p->id), p->fields.generation);
-        h = digest_mix(digest_mix(h, p->fields.used_ms), p->fields.forgotten);
-        h = digest_mix(digest_mix(h, p->account), producer_window_size(p));
-        for (uint32_t i = 0; i < producer_window_size(p); i++) {
-            const struct producer_publish *publish = producer_window_at(p, i);
-            h = digest_mix_id(digest_mix(h, publish->seq), &publish->id);
-        }
+    uint64_t h = digest_mix(DIGEST_SEED, q->number);
+    h = digest_mix(digest_mix_id(h, &p->id), p->fields.generation);
+    h = digest_mix(digest_mix(h, p->fields.used_ms), p->fields.forgotten);
+    h = digest_mix(digest_mix(h, p->account), producer_window_size(p));
+    for (uint32_t i = 0; i < producer_window_size(p); i++) {
+        const struct producer_publish *publish = producer_window_at(p, i);
+        h = digest_mix_id(digest_mix(h, publish->seq), &publish->id);
     }
     return h;
 }

@@ -49,6 +49,7 @@ struct producer_fields {
 
 struct producer {
     struct tree_node in_producers; /* The node in q->producers, ordered by number. */
+    uint32_t snapshot_generation;  /* See message.snapshot_generation. */
     /* The producer's number, which is uuid7_sequence() of `id`. PUBLISH records
      * identify the producer by this number, because they are copied to archives and
      * `id` is a secret. */
@@ -100,6 +101,9 @@ void producers_fini(struct queue *q);
 
 /* Returns the producer with this number, or NULL. */
 struct producer *producer_find(const struct queue *q, uint64_t number);
+
+/* Returns the queue's first producer whose number is above `number`, or NULL. */
+struct producer *producer_after(const struct queue *q, uint64_t number);
 /* Returns the producer with the next higher number after p, or NULL. If p is NULL,
  * returns the queue's first producer. */
 struct producer *producer_next(const struct queue *q, const struct producer *p);
@@ -130,8 +134,8 @@ void producer_undo(struct state *s, const struct undo_record *undo);
  * rollback. */
 void producer_commit_undo(const struct undo_record *undo);
 
-/* Mixes the queue's producers into the digest h and returns the result. */
-uint64_t digest_producers(uint64_t h, const struct queue *q);
+/* Returns the digest of a producer of q. */
+uint64_t digest_producer(const struct queue *q, const struct producer *p);
 /* Returns a static description of the first violated invariant of the queue's
  * producers, or NULL. */
 const char *producers_find_fault(const struct queue *q);

@@ -305,6 +305,8 @@ end_as(struct state *s,
        enum msg_history_kind kind,
        struct requeue *how)
 {
+    if (s->snapshot != NULL)
+        snapshot_touch_session(s->snapshot, x);
     how->kind = (uint8_t)kind;
     how->blame = BLAME_NONE;
     return_unacked(s, x, true, how);

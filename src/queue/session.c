@@ -8,14 +8,13 @@
  *          +----------------+  +----------------+
  *          |                                    |
  *          +------------------------------------+ end
- *
- * Sessions are small and few, so snapshot_begin() writes all of them immediately. These
- * operations therefore update only the undo log. */
+ */
 #include "queue/state.h"
 
 #include "base/limits.h"
 #include "base/mem.h"
 #include "queue/index.h"
+#include "queue/snapshot_write.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -26,6 +25,8 @@ session_open(struct state *s,
              const struct record_session *fields,
              bool is_link)
 {
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     assert(fields->session >= q->next_session && "session numbers must increase");
     assert(queue_session(q, &fields->id) == NULL && "the session id is in use");
     assert(fields->capacity <= session_capacity_limit(is_link));
@@ -37,6 +38,7 @@ session_open(struct state *s,
     x->credential = fields->credential;
     x->is_link = is_link;
     x->next_unacked = 1;
+    x->snapshot_generation = s->snapshot_generation;
     list_init(&x->unacked);
     struct undo_record *undo = undo_log_add(s, UNDO_SESSION_NEW);
     if (undo != NULL) {
@@ -51,6 +53,8 @@ session_open(struct state *s,
 static void
 change(struct state *s, struct session *x, const struct session_fields *fields)
 {
+    if (s->snapshot != NULL)
+        snapshot_touch_session(s->snapshot, x);
     struct undo_record *undo = undo_log_add(s, UNDO_SESSION);
     if (undo != NULL) {
         undo->session.session = x;

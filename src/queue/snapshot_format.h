@@ -18,12 +18,11 @@
 
 /* The types of the frames that make up a snapshot. Frames appear in this order:
  *
- * 1. The access keys, and then the events.
- * 2. Each queue, followed by its previous credentials, tasks, sessions, producers and
- *    statistics.
- * 3. All backlog segments, messages and deduplication ids, in any order. A message's
- *    history and delivery details follow that message.
- * 4. The trailer. */
+ * 1. The access keys.
+ * 2. All other objects in any order, except that a queue precedes its objects and a session
+ *    precedes its messages. The frames with a queue's own fields (queue/snapshot_write.h)
+ *    directly follow that queue. A message's history and delivery details follow that message.
+ * 3. The trailer. */
 enum snapshot_frame {
     SNAPSHOT_QUEUE = 1,
     SNAPSHOT_SESSION = 2,
@@ -36,21 +35,20 @@ enum snapshot_frame {
     SNAPSHOT_ACCESS = 10,
     SNAPSHOT_DEDUP = 11,
     SNAPSHOT_TASK = 12,
-    /* TOPIC, SEGMENT and SUBSCRIPTION frames directly follow the frame of their
-     * topic. */
+    /* TOPIC and SEGMENT frames directly follow the frame of their topic. */
     SNAPSHOT_TOPIC = 13,
     SNAPSHOT_SEGMENT = 14,
     SNAPSHOT_SUBSCRIPTION = 15,
     /* A subscription's copy of a topic message, which shares most fields and its blob with a
      * copy earlier in the snapshot. */
     SNAPSHOT_COPY = 16,
-    /* An audit event or a notification. These frames follow the access keys. */
+    /* An audit event or a notification. Those of one series are in order. */
     SNAPSHOT_EVENT = 18,
     /* What the notifications about a queue have already reported (struct notified).
      * This frame follows the queue's previous credentials. */
     SNAPSHOT_NOTIFIED = 19,
     SNAPSHOT_BACKLOG = 20, /* The manifest entry of one backlog segment. */
-    /* A producer of the preceding queue, with its in-flight window. */
+    /* A producer with its in-flight window. */
     SNAPSHOT_PRODUCER = 21,
     /* Contains the number that the next access key to be created will get. This frame
      * precedes the access keys, and is omitted if no access key has ever existed. */

@@ -36,6 +36,7 @@
 #include "queue/waiting.h"
 
 #include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* Returns true if the session can accept another unacknowledged message whose
@@ -179,7 +180,11 @@ struct snapshot_loader {
     bool has_trailer;
     /* The bytes of a snapshot header or frame that is not completely received yet. */
     struct bytes pending;
-    struct queue *queue; /* The most recently loaded queue. */
+    /* The most recently loaded queue, or NULL if a message has followed it. */
+    struct queue *queue;
+    /* Pointers to the loaded queues. They arrive in any order, and inserting each into the sorted
+     * list state->queues would take quadratic time, so link_queues() builds that list at the end. */
+    struct bytes unlinked;
     struct snapshot_counts counts;
     uint64_t messages_digest;
     struct message *last; /* The most recently loaded message, or NULL. */
@@ -201,11 +206,32 @@ snapshot_loader_expect(struct snapshot_loader *l, uint64_t size_bytes)
     l->expected_bytes = size_bytes;
 }
 
+static int
+compare_numbers_cb(const void *a, const void *b)
+{
+    uint64_t x = (*(struct queue *const *)a)->number;
+    uint64_t y = (*(struct queue *const *)b)->number;
+    return (x > y) - (x < y);
+}
+
+static void
+link_queues(struct snapshot_loader *l)
+{
+    struct queue **queues = (void *)l->unlinked.data;
+    size_t count = l->unlinked.size / sizeof(struct queue *);
+    if (count > 0)
+        qsort(queues, count, sizeof(struct queue *), compare_numbers_cb);
+    for (size_t i = 0; i < count; i++)
+        list_push_back(&l->state->queues, &queues[i]->in_state);
+    bytes_fini(&l->unlinked);
+}
+
 void
 snapshot_loader_free(struct snapshot_loader *l)
 {
     if (l == NULL)
         return;
+    link_queues(l);
     state_free(l->state);
     bytes_fini(&l->pending);
     mem_free(l);
@@ -255,7 +281,7 @@ load_access(struct snapshot_loader *l, struct reader *r)
     struct record_access access;
     access_decode(r, &access);
     access.number = read_u32(r);
-    if (!reader_done(r) || l->queue != NULL || s->access.count >= LIMIT_ACCESS_KEYS ||
+    if (!reader_done(r) || s->queue_count > 0 || s->access.count >= LIMIT_ACCESS_KEYS ||
         access_find(s, access.id) != NULL || access.number < KEY_FIRST ||
         access.number >= s->next_key || access_find_number(s, access.number) != NULL)
         return ST_CORRUPT;
@@ -302,9 +328,8 @@ load_queue(struct snapshot_loader *l, struct reader *r)
 {
     struct state *s = l->state;
     uint64_t number = queue_number_read(r);
-    uint64_t last = l->queue == NULL ? 0 : l->queue->number;
-    if (r->bad || number <= last || number >= s->next_queue || l->counts.messages > 0 ||
-        s->queue_count >= LIMIT_QUEUES)
+    if (r->bad || number == 0 || number >= s->next_queue ||
+        state_queue(s, number) != NULL || s->queue_count >= LIMIT_QUEUES)
         return ST_CORRUPT;
     struct queue *q = queue_new(number);
     enum status status = read_queue_body(s, r, q);
@@ -316,9 +341,18 @@ load_queue(struct snapshot_loader *l, struct reader *r)
         return status;
     }
     index_add_queue(s, q);
+    list_remove(&q->in_state);
+    bytes_put(&l->unlinked, &q, sizeof(struct queue *));
     l->queue = q;
     l->counts.queues++;
     return ST_OK;
+}
+
+/* Reads a queue number. Returns that queue, or NULL if it has not been loaded. */
+static struct queue *
+read_queue(const struct snapshot_loader *l, struct reader *r)
+{
+    return state_queue(l->state, queue_number_read(r));
 }
 
 static bool
@@ -338,9 +372,8 @@ session_is_valid(const struct queue *q, const struct session *x, uint8_t flags)
 static enum status
 load_session(struct snapshot_loader *l, struct reader *r)
 {
-    struct queue *q = l->queue;
-    uint64_t number = queue_number_read(r);
-    if (q == NULL || number != q->number || l->counts.messages > 0)
+    struct queue *q = read_queue(l, r);
+    if (q == NULL)
         return ST_CORRUPT;
     struct session *x = mem_calloc(1, sizeof *x);
     list_init(&x->unacked);
@@ -414,7 +447,7 @@ static enum status
 load_previous_login(struct snapshot_loader *l, struct reader *r)
 {
     uint8_t role = read_u8(r);
-    if (l->queue == NULL || l->counts.messages > 0 || role >= ROLE_COUNT ||
+    if (l->queue == NULL || role >= ROLE_COUNT ||
         l->queue->previous_logins[role].until_ms != 0)
         return ST_CORRUPT;
     struct previous_login *stored = &l->queue->previous_logins[role];
@@ -468,6 +501,7 @@ load_message(struct snapshot_loader *l, struct reader *r, bool is_copy)
         return status;
     }
     l->last = m;
+    l->queue = NULL;
     raise_max_id(&l->state->max_untracked_id, &m->id);
     l->message_bytes += SNAPSHOT_FRAME_HEADER_BYTES + size;
     l->messages_digest += digest_message(m);
@@ -485,8 +519,10 @@ load_trailer(struct snapshot_loader *l, struct reader *r)
     counts.blocks = read_u64(r);
     counts.messages = read_u64(r);
     uint64_t digest = read_u64(r);
+    link_queues(l);
     if (!reader_done(r) || memcmp(&counts, &l->counts, sizeof counts) != 0 ||
-        digest != digest_join(digest_frame(l->state), l->messages_digest))
+        digest != digest_join(digest_frame(l->state),
+                              digest_all_queues(l->state) + l->messages_digest))
         return ST_CORRUPT;
     l->has_trailer = true;
     return ST_OK;
@@ -515,7 +551,7 @@ load_frame(struct snapshot_loader *l, struct slice unit)
     case SNAPSHOT_SEGMENT:
         return snapshot_segment_get(l->queue, &r);
     case SNAPSHOT_SUBSCRIPTION:
-        return snapshot_subscription_get(l->state, l->queue, &r);
+        return snapshot_subscription_get(l->state, read_queue(l, &r), &r);
     case SNAPSHOT_DEDICATED:
         return load_dedicated(l->queue, &r);
     case SNAPSHOT_FENCE:
@@ -545,7 +581,7 @@ load_frame(struct snapshot_loader *l, struct slice unit)
     case SNAPSHOT_BACKLOG:
         return snapshot_backlog_get(l->state, &r, &l->messages_digest);
     case SNAPSHOT_PRODUCER:
-        return snapshot_producer_get(l->state, l->queue, &r);
+        return snapshot_producer_get(l->state, read_queue(l, &r), &r);
     case SNAPSHOT_TASK:
         return snapshot_task_get(l->state, l->queue, &r);
     }

@@ -1,19 +1,14 @@
 /* Writes a snapshot incrementally.
  *
- * A cursor visits the queues that existed at snapshot_begin(). In each queue it visits
- * the messages, the dead letters and the deduplication ids, in id order. The cursor
- * stores the last id instead of a tree node, so the state may change freely between
- * steps. snapshot_touch() writes an object that is about to change before the cursor
- * reaches it.
- *
- * Each snapshot has a generation number. A message is marked with that number when it
- * is written, or if it is newer than the snapshot, and marked messages are skipped. No
+ * Each snapshot has a generation number. An object is marked with that number when it
+ * is written, or if it is newer than the snapshot, and marked objects are skipped. No
  * message is therefore written twice, even if it becomes a dead letter after the cursor
- * has passed it. The queues in the snapshot are marked too, which distinguishes them
- * from a deleted queue that a rollback restores later.
+ * has passed it.
  *
- * The manifest entries of backlog segments never change, so the snapshot takes a reference to
- * each of them at the start and writes them in its first steps.
+ * The steps visit the events and then the queues. When a queue's own fields are written, by a step or
+ * because the queue is about to change, the queue becomes pending. The snapshot holds a reference
+ * to it until a cursor has visited all its objects, so the queue may be deleted meanwhile. The
+ * cursor stores a key instead of a tree node, so the state may change freely between steps.
  *
  * The output goes directly into blobs of LIMIT_SNAPSHOT_CHUNK bytes, so a frame may
  * span chunks. */
@@ -37,6 +32,7 @@
 #include "queue/task.h"
 #include "queue/tenant.h"
 #include "queue/topic.h"
+#include "queue/undo.h"
 
 #include <assert.h>
 #include <string.h>
@@ -47,6 +43,10 @@ struct chunk {
 };
 
 enum walk {
+    WALK_SESSIONS,
+    WALK_PRODUCERS,
+    WALK_SUBSCRIPTIONS,
+    WALK_SEGMENTS,
     WALK_MESSAGES,
     WALK_DEAD,
     WALK_DEDUPS,
@@ -57,22 +57,29 @@ struct snapshot {
     struct state *state;
     uint64_t index;
     uint64_t frame_digest;
-    uint64_t messages_digest;
-    /* The queues in the snapshot, ordered by number. The snapshot holds a reference to
-     * each. */
-    struct queue **queues;
-    uint32_t queue_count;
-    uint32_t at_queue;
-    /* The backlog segments that are not written yet. The snapshot holds a reference to
-     * each. */
-    struct backlog_segment **segments;
-    size_t segment_count;
-    /* Which tree of queues[at_queue] the cursor is in: the messages, the dead letters
-     * or the deduplication ids. */
-    enum walk at;
-    bool has_last;    /* True if last_id is valid for the tree that the cursor is in. */
-    bool is_complete; /* True once the trailer has been written. */
+    uint64_t objects_digest;
+    /* The work of the current step, which is its output plus SNAPSHOT_OBJECT_BYTES for each visit. */
+    uint64_t work_bytes;
+    uint64_t max_work_bytes;
+    uint64_t last_event; /* The number of the last event that a step has visited. */
+    uint64_t
+        max_event; /* The events with higher numbers are newer than the snapshot. */
+    uint64_t
+        end_queue; /* The queues from this number on are newer than the snapshot. */
+    /* The queue of state->queues before which all queues are marked, or NULL if all are. */
+    struct queue *next_queue;
+    struct bytes pending; /* A stack of pointers to the pending queues. */
+    struct queue *
+        queue; /* The pending queue that the cursor has taken from the stack, or NULL. */
+    enum walk at; /* The kind of object that the cursor is visiting. */
+    /* The key of the last object of that kind. Each kind uses one of the next three fields. */
+    uint64_t last_number;
     struct uuid last_id;
+    struct bytes last_name;
+    bool has_last; /* False before the first object of each kind. */
+    bool
+        has_uncommitted; /* True if the snapshot began on a state with uncommitted changes. */
+    bool is_complete; /* True once the trailer has been written. */
     struct snapshot_counts counts;
     struct list ready; /* The chunks that are ready for snapshot_next(). */
     struct blob *filling;
@@ -95,6 +102,7 @@ static void
 write_bytes(struct snapshot *snapshot, const void *data, size_t size)
 {
     const uint8_t *from = data;
+    snapshot->work_bytes += size;
     while (size > 0) {
         if (snapshot->filling == NULL)
             snapshot->filling = blob_new(LIMIT_SNAPSHOT_CHUNK);
@@ -164,9 +172,8 @@ write_message(struct snapshot *snapshot, struct message *m)
         snapshot_delivery_put(b, m);
         write_frame(snapshot, SNAPSHOT_DELIVERY, slice_of(NULL, 0));
     }
-    snapshot->messages_digest += digest_message(m);
+    snapshot->objects_digest += digest_message(m);
     snapshot->counts.messages++;
-    m->snapshot_generation = snapshot->state->snapshot_generation;
 }
 
 static void
@@ -222,10 +229,6 @@ write_topic(struct snapshot *snapshot, const struct topic *t)
         snapshot_segment_put(&snapshot->scratch, &t->segments[i]);
         write_frame(snapshot, SNAPSHOT_SEGMENT, slice_of(NULL, 0));
     }
-    for (uint32_t i = 0; i < t->subscription_count; i++) {
-        snapshot_subscription_put(&snapshot->scratch, t->subscriptions[i]);
-        write_frame(snapshot, SNAPSHOT_SUBSCRIPTION, slice_of(NULL, 0));
-    }
 }
 
 static void
@@ -270,13 +273,6 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
         task_encode(b, &q->tasks->all[i]);
         write_frame(snapshot, SNAPSHOT_TASK, slice_of(NULL, 0));
     }
-    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
-         n = tree_next(n))
-        write_session(snapshot, CONTAINER_OF(n, struct session, in_session_order));
-    for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;) {
-        snapshot_producer_put(b, p);
-        write_frame(snapshot, SNAPSHOT_PRODUCER, slice_of(NULL, 0));
-    }
     write_history(snapshot, q, false);
     write_history(snapshot, q, true);
 }
@@ -307,9 +303,6 @@ write_header(struct snapshot *snapshot, const struct state *s)
         bytes_put_u32(b, key->number);
         write_frame(snapshot, SNAPSHOT_ACCESS, slice_of(NULL, 0));
     }
-    for (const struct stored_event *e = events_after(s, 0); e != NULL;
-         e = events_next(e))
-        write_frame(snapshot, SNAPSHOT_EVENT, slice_of(e->bytes, e->size_bytes));
 }
 
 static void
@@ -320,21 +313,21 @@ write_trailer(struct snapshot *snapshot)
     bytes_put_u64(b, snapshot->counts.sessions);
     bytes_put_u64(b, snapshot->counts.blocks);
     bytes_put_u64(b, snapshot->counts.messages);
-    bytes_put_u64(b, digest_join(snapshot->frame_digest, snapshot->messages_digest));
+    bytes_put_u64(b, digest_join(snapshot->frame_digest, snapshot->objects_digest));
     write_frame(snapshot, SNAPSHOT_TRAILER, slice_of(NULL, 0));
     if (snapshot->filled > 0)
         push_filling(snapshot);
     snapshot->is_complete = true;
 }
 
+/* Sets next_queue to the queue that follows `node` in state->queues. */
 static void
-hold_segments(struct snapshot *snapshot, const struct queue *q)
+pass_queue(struct snapshot *snapshot, const struct list_node *node)
 {
-    for (struct backlog_segment *g = backlog_file_after(q, 0); g != NULL;
-         g = backlog_file_after(q, g->id)) {
-        g->refs++;
-        snapshot->segments[snapshot->segment_count++] = g;
-    }
+    struct queue *q = node->next == &snapshot->state->queues.head
+                          ? NULL
+                          : CONTAINER_OF(node->next, struct queue, in_state);
+    snapshot->next_queue = q != NULL && q->number < snapshot->end_queue ? q : NULL;
 }
 
 struct snapshot *
@@ -342,137 +335,294 @@ snapshot_begin(struct state *s)
 {
     assert(s->snapshot == NULL && "a snapshot is already in progress");
     struct snapshot *snapshot = mem_calloc(1, sizeof *snapshot);
+    const struct stored_event *newest = events_newest(s);
     snapshot->state = s;
     snapshot->index = s->applied;
     snapshot->frame_digest = digest_frame(s);
-    snapshot->queues = mem_calloc(s->queue_count, sizeof(struct queue *));
-    snapshot->segments =
-        mem_calloc(backlog_file_count(s), sizeof(struct backlog_segment *));
+    snapshot->max_event = newest == NULL ? 0 : newest->number;
+    snapshot->end_queue = s->next_queue;
+    snapshot->has_uncommitted = s->undo_log != NULL && !undo_log_is_empty(s->undo_log);
+    pass_queue(snapshot, &s->queues.head);
     list_init(&snapshot->ready);
     s->snapshot = snapshot;
     s->snapshot_generation++;
     write_header(snapshot, s);
-    LIST_FOREACH (node, &s->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        snapshot->queues[snapshot->queue_count++] = q;
-        q->pins++;
-        q->snapshot_generation = s->snapshot_generation;
-        write_queue(snapshot, q);
-        hold_segments(snapshot, q);
-    }
     return snapshot;
 }
 
-void
-snapshot_touch(struct snapshot *snapshot, struct message *m)
+/* --- Objects --- */
+
+/* Marks an object. Returns true if the caller must write it. */
+static bool
+mark(const struct snapshot *snapshot, uint32_t *generation)
 {
-    uint32_t generation = snapshot->state->snapshot_generation;
-    if (m->fields.durability == 0 || m->state == MESSAGE_NONE ||
-        m->snapshot_generation == generation)
+    if (*generation == snapshot->state->snapshot_generation || snapshot->is_complete)
+        return false;
+    *generation = snapshot->state->snapshot_generation;
+    return true;
+}
+
+void
+snapshot_touch_queue(struct snapshot *snapshot, struct queue *q)
+{
+    /* A deletion also touches its queue, so next_queue never leaves the state's list. */
+    if (q == snapshot->next_queue)
+        pass_queue(snapshot, &q->in_state);
+    if (!mark(snapshot, &q->snapshot_generation))
         return;
-    /* A rollback can restore a deleted queue after the snapshot began, so the snapshot
-     * does not include that queue. Mark its messages as written, so that they stay out
-     * of the snapshot even if they move to an included queue. */
-    if (m->queue->snapshot_generation != generation)
-        m->snapshot_generation = generation;
-    else
-        write_message(snapshot, m);
+    write_queue(snapshot, q);
+    snapshot->objects_digest += digest_queue(q);
+    q->pins++;
+    bytes_put(&snapshot->pending, &q, sizeof(struct queue *));
+}
+
+void
+snapshot_touch_session(struct snapshot *snapshot, struct session *x)
+{
+    if (!mark(snapshot, &x->snapshot_generation))
+        return;
+    snapshot_touch_queue(snapshot, x->queue);
+    write_session(snapshot, x);
+    snapshot->objects_digest += digest_session(x);
+}
+
+void
+snapshot_touch_producer(struct snapshot *snapshot, struct queue *q, struct producer *p)
+{
+    if (!mark(snapshot, &p->snapshot_generation))
+        return;
+    snapshot_touch_queue(snapshot, q);
+    queue_number_put(&snapshot->scratch, q->number);
+    snapshot_producer_put(&snapshot->scratch, p);
+    write_frame(snapshot, SNAPSHOT_PRODUCER, slice_of(NULL, 0));
+    snapshot->objects_digest += digest_producer(q, p);
+}
+
+void
+snapshot_touch_subscription(struct snapshot *snapshot, struct subscription *sub)
+{
+    if (!mark(snapshot, &sub->snapshot_generation))
+        return;
+    snapshot_touch_queue(snapshot, sub->topic);
+    snapshot_subscription_put(&snapshot->scratch, sub);
+    write_frame(snapshot, SNAPSHOT_SUBSCRIPTION, slice_of(NULL, 0));
+    snapshot->objects_digest += digest_subscription(sub);
+}
+
+void
+snapshot_touch_segment(struct snapshot *snapshot,
+                       struct queue *q,
+                       struct backlog_segment *g)
+{
+    if (!mark(snapshot, &g->snapshot_generation))
+        return;
+    snapshot_touch_queue(snapshot, q);
+    snapshot_backlog_put(&snapshot->scratch, g);
+    write_frame(snapshot, SNAPSHOT_BACKLOG, slice_of(NULL, 0));
+    snapshot->objects_digest += digest_backlog_segment(g);
 }
 
 void
 snapshot_touch_dedup(struct snapshot *snapshot, struct queue *q, struct dedup *d)
 {
-    uint32_t generation = snapshot->state->snapshot_generation;
-    if (d->snapshot_generation == generation || q->snapshot_generation != generation)
+    if (!mark(snapshot, &d->snapshot_generation))
         return;
+    snapshot_touch_queue(snapshot, q);
     snapshot_dedup_put(&snapshot->scratch, q, d);
     write_frame(snapshot, SNAPSHOT_DEDUP, slice_of(NULL, 0));
-    snapshot->messages_digest += digest_dedup(q, d);
-    d->snapshot_generation = generation;
-}
-
-/* Returns the next message node after the cursor, or NULL at the end of the tree. */
-static struct tree_node *
-find_next(const struct snapshot *snapshot)
-{
-    const struct queue *q = snapshot->queues[snapshot->at_queue];
-    const struct tree *ids = snapshot->at == WALK_DEAD ? &q->dead : &q->messages;
-    if (!snapshot->has_last)
-        return tree_first(ids);
-    return message_ids_lower(ids, &snapshot->last_id, true);
-}
-
-/* Advances the cursor to the next tree, or to the next queue after the last tree. */
-static void
-next_tree(struct snapshot *snapshot)
-{
-    snapshot->has_last = false;
-    if (++snapshot->at < WALK_END)
-        return;
-    snapshot->at = WALK_MESSAGES;
-    snapshot->at_queue++;
-}
-
-/* Visits at most `objects` messages and returns how much of that budget is left.
- * step_dedups() does the same for deduplication ids. */
-static uint32_t
-step_messages(struct snapshot *snapshot, uint32_t objects)
-{
-    struct tree_node *next = find_next(snapshot);
-    if (next == NULL)
-        next_tree(snapshot);
-    while (next != NULL && objects > 0) {
-        struct message *m = CONTAINER_OF(next, struct message, in_ids);
-        uint32_t weight = 1 + m->body->size / SNAPSHOT_OBJECT_BYTES;
-        objects -= weight < objects ? weight : objects;
-        next = tree_next(next);
-        snapshot->last_id = m->id;
-        snapshot->has_last = true;
-        snapshot_touch(snapshot, m);
-    }
-    return objects;
-}
-
-static uint32_t
-step_dedups(struct snapshot *snapshot, uint32_t objects)
-{
-    struct queue *q = snapshot->queues[snapshot->at_queue];
-    struct dedup *d = dedup_next(q, snapshot->has_last ? &snapshot->last_id : NULL);
-    if (d == NULL)
-        next_tree(snapshot);
-    for (; d != NULL && objects > 0; objects--) {
-        snapshot->last_id = d->id;
-        snapshot->has_last = true;
-        snapshot_touch_dedup(snapshot, q, d);
-        d = dedup_next(q, &snapshot->last_id);
-    }
-    return objects;
-}
-
-static uint32_t
-step_segments(struct snapshot *snapshot, uint32_t objects)
-{
-    while (snapshot->segment_count > 0 && objects > 0) {
-        struct backlog_segment *g = snapshot->segments[--snapshot->segment_count];
-        uint32_t weight = 1 + g->gone_bytes / SNAPSHOT_OBJECT_BYTES;
-        objects -= weight < objects ? weight : objects;
-        snapshot_backlog_put(&snapshot->scratch, g);
-        write_frame(snapshot, SNAPSHOT_BACKLOG, slice_of(NULL, 0));
-        snapshot->messages_digest += digest_backlog_segment(g);
-        backlog_segment_put(g);
-    }
-    return objects;
+    snapshot->objects_digest += digest_dedup(q, d);
 }
 
 void
+snapshot_touch_event(struct snapshot *snapshot, struct stored_event *e)
+{
+    if (mark(snapshot, &e->snapshot_generation))
+        write_frame(snapshot, SNAPSHOT_EVENT, slice_of(e->bytes, e->size_bytes));
+}
+
+void
+snapshot_touch(struct snapshot *snapshot, struct message *m)
+{
+    if (m->fields.durability == 0 || m->state == MESSAGE_NONE ||
+        !mark(snapshot, &m->snapshot_generation))
+        return;
+    snapshot_touch_queue(snapshot, m->queue);
+    if (m->state == MESSAGE_UNACKED)
+        snapshot_touch_session(snapshot, m->consumer);
+    write_message(snapshot, m);
+}
+
+void
+snapshot_before_rollback(struct snapshot *snapshot)
+{
+    while (snapshot->has_uncommitted && !snapshot->is_complete)
+        (void)snapshot_step(snapshot, UINT32_MAX);
+}
+
+/* --- The cursor. Each visit function returns false if q has no further object of its kind --- */
+
+static int
+compare_session(const void *key, const struct tree_node *node)
+{
+    uint64_t a = *(const uint64_t *)key;
+    uint64_t b = CONTAINER_OF(node, struct session, in_session_order)->number;
+    return (a > b) - (a < b);
+}
+
+static bool
+visit_session(struct snapshot *snapshot, struct queue *q)
+{
+    struct tree_node *node = tree_lower(&q->session_order, &snapshot->last_number,
+                                        snapshot->has_last, compare_session);
+    if (node == NULL)
+        return false;
+    struct session *x = CONTAINER_OF(node, struct session, in_session_order);
+    snapshot->last_number = x->number;
+    snapshot_touch_session(snapshot, x);
+    return true;
+}
+
+static bool
+visit_producer(struct snapshot *snapshot, struct queue *q)
+{
+    struct producer *p = snapshot->has_last ? producer_after(q, snapshot->last_number)
+                                            : producer_next(q, NULL);
+    if (p == NULL)
+        return false;
+    snapshot->last_number = p->number;
+    snapshot_touch_producer(snapshot, q, p);
+    return true;
+}
+
+static bool
+visit_subscription(struct snapshot *snapshot, struct queue *q)
+{
+    struct bytes *name = &snapshot->last_name;
+    if (q->topic == NULL)
+        return false;
+    uint32_t at =
+        snapshot->has_last
+            ? topic_subscription_from(q->topic, slice_of(name->data, name->size), true)
+            : 0;
+    if (at == q->topic->subscription_count)
+        return false;
+    bytes_clear(name);
+    bytes_put_slice(name, q->topic->subscriptions[at]->fields.queue);
+    snapshot_touch_subscription(snapshot, q->topic->subscriptions[at]);
+    return true;
+}
+
+static bool
+visit_segment(struct snapshot *snapshot, struct queue *q)
+{
+    struct backlog_segment *g = backlog_file_after(q, snapshot->last_number);
+    if (g == NULL)
+        return false;
+    snapshot->last_number = g->id;
+    snapshot_touch_segment(snapshot, q, g);
+    return true;
+}
+
+/* Visits as many messages as the step allows, which saves a search for each of them. */
+static bool
+visit_messages(struct snapshot *snapshot, struct queue *q)
+{
+    const struct tree *ids = snapshot->at == WALK_DEAD ? &q->dead : &q->messages;
+    struct tree_node *node = snapshot->has_last
+                                 ? message_ids_lower(ids, &snapshot->last_id, true)
+                                 : tree_first(ids);
+    if (node == NULL)
+        return false;
+    for (;; snapshot->work_bytes += SNAPSHOT_OBJECT_BYTES) {
+        struct message *m = CONTAINER_OF(node, struct message, in_ids);
+        snapshot->last_id = m->id;
+        snapshot_touch(snapshot, m);
+        node = tree_next(node);
+        if (node == NULL ||
+            snapshot->work_bytes + SNAPSHOT_OBJECT_BYTES >= snapshot->max_work_bytes)
+            return true;
+    }
+}
+
+static bool
+visit_dedup(struct snapshot *snapshot, struct queue *q)
+{
+    struct dedup *d = dedup_next(q, snapshot->has_last ? &snapshot->last_id : NULL);
+    if (d == NULL)
+        return false;
+    snapshot->last_id = d->id;
+    snapshot_touch_dedup(snapshot, q, d);
+    return true;
+}
+
+/* Returns the queue that the cursor is in, or NULL if no queue is pending. */
+static struct queue *
+current_queue(struct snapshot *snapshot)
+{
+    struct bytes *pending = &snapshot->pending;
+    if (snapshot->queue == NULL && pending->size > 0) {
+        pending->size -= sizeof(struct queue *);
+        memcpy(&snapshot->queue, pending->data + pending->size, sizeof(struct queue *));
+        snapshot->at = WALK_SESSIONS;
+    }
+    return snapshot->queue;
+}
+
+static void
+release_queue(struct snapshot *snapshot)
+{
+    queue_unpin(snapshot->state, snapshot->queue);
+    snapshot->queue = NULL;
+}
+
+/* Visits the next object of the current queue, or releases the queue if there is none. */
+static void
+step_queue(struct snapshot *snapshot)
+{
+    static bool (*const visits[WALK_END])(struct snapshot *, struct queue *) = {
+        [WALK_SESSIONS] = visit_session,
+        [WALK_PRODUCERS] = visit_producer,
+        [WALK_SUBSCRIPTIONS] = visit_subscription,
+        [WALK_SEGMENTS] = visit_segment,
+        [WALK_MESSAGES] = visit_messages,
+        [WALK_DEAD] = visit_messages,
+        [WALK_DEDUPS] = visit_dedup,
+    };
+    for (; snapshot->at < WALK_END; snapshot->at++) {
+        snapshot->has_last = visits[snapshot->at](snapshot, snapshot->queue);
+        if (snapshot->has_last)
+            return;
+        snapshot->last_number = 0;
+    }
+    release_queue(snapshot);
+}
+
+static void
+step_events(struct snapshot *snapshot)
+{
+    const struct stored_event *e = events_after(snapshot->state, snapshot->last_event);
+    snapshot->last_event = e == NULL ? snapshot->max_event : e->number;
+    if (e != NULL)
+        snapshot_touch_event(snapshot, (struct stored_event *)(uintptr_t)e);
+}
+
+uint32_t
 snapshot_step(struct snapshot *snapshot, uint32_t objects)
 {
-    objects = step_segments(snapshot, objects);
-    while (objects > 0 && snapshot->at_queue < snapshot->queue_count)
-        objects = snapshot->at == WALK_DEDUPS ? step_dedups(snapshot, objects)
-                                              : step_messages(snapshot, objects);
-    if (snapshot->at_queue == snapshot->queue_count && !snapshot->is_complete)
-        write_trailer(snapshot);
+    snapshot->work_bytes = 0;
+    snapshot->max_work_bytes = (uint64_t)objects * SNAPSHOT_OBJECT_BYTES;
+    while (!snapshot->is_complete && snapshot->work_bytes < snapshot->max_work_bytes) {
+        if (snapshot->last_event < snapshot->max_event)
+            step_events(snapshot);
+        else if (current_queue(snapshot) != NULL)
+            step_queue(snapshot);
+        else if (snapshot->next_queue != NULL)
+            snapshot_touch_queue(snapshot, snapshot->next_queue);
+        else
+            write_trailer(snapshot);
+        snapshot->work_bytes += SNAPSHOT_OBJECT_BYTES;
+    }
+    return (uint32_t)min_u64(snapshot->work_bytes / SNAPSHOT_OBJECT_BYTES, UINT32_MAX);
 }
 
 uint64_t
@@ -509,12 +659,10 @@ snapshot_end(struct snapshot *snapshot)
         blob_put(blob);
     blob_put(snapshot->filling);
     snapshot->state->snapshot = NULL;
-    for (uint32_t i = 0; i < snapshot->queue_count; i++)
-        queue_unpin(snapshot->state, snapshot->queues[i]);
-    mem_free(snapshot->queues);
-    while (snapshot->segment_count > 0)
-        backlog_segment_put(snapshot->segments[--snapshot->segment_count]);
-    mem_free(snapshot->segments);
+    while (current_queue(snapshot) != NULL)
+        release_queue(snapshot);
+    bytes_fini(&snapshot->pending);
+    bytes_fini(&snapshot->last_name);
     bytes_fini(&snapshot->scratch);
     mem_free(snapshot);
 }

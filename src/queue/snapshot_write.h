@@ -1,12 +1,15 @@
 /* Serializes the replicated state while it continues to change, and loads such
  * snapshots.
  *
- * snapshot_begin() fixes the log index and immediately encodes the small objects:
- * queues, credentials, settings, sessions, producers and stats history.
- * snapshot_step() then encodes the messages incrementally. If an operation changes or removes a message that
- * has not been written, the old version is written first. Messages that were created
+ * snapshot_begin() fixes the log index and encodes only the access keys, of which there are few.
+ * snapshot_step() then encodes the other objects incrementally. If an operation changes or removes an
+ * object that has not been written, the old version is written first. Objects that were created
  * later are marked and skipped. The snapshot is therefore exactly the state at
- * snapshot_begin(), without a fork() or a pause.
+ * snapshot_begin(), without a fork() or a pause (decision 154).
+ *
+ * Each event, session, producer, subscription, backlog segment, message and deduplication id is an
+ * object. The rest of a queue, called its own fields, is one more object. It includes the settings,
+ * credentials, tasks, recent statistics and archive manifest.
  *
  * snapshot_next() returns the output in chunks of up to LIMIT_SNAPSHOT_CHUNK bytes. The
  * format (man/holdfast-files.5) includes a version, object counts and the state digest,
@@ -20,19 +23,24 @@
 
 #include "queue/state.h"
 
+struct backlog_segment;
+struct producer;
+struct stored_event;
+struct subscription;
+
 /* Starts a snapshot, which the caller frees with snapshot_end(). A state can have only
  * one snapshot in progress. */
 struct snapshot *snapshot_begin(struct state *s);
 /* Returns the log index of the snapshot, which is state->applied at
  * snapshot_begin(). */
 uint64_t snapshot_index(const struct snapshot *snapshot);
-/* In the work limit of snapshot_step(), a message counts as one additional object for
- * each this many bytes of its contents. */
+/* In the work limit of snapshot_step(), each this many bytes of output count as one
+ * additional object. */
 #define SNAPSHOT_OBJECT_BYTES 512
 
-/* Visits at most `objects` more backlog segments, messages and deduplication ids. Large messages count as
- * several objects, so a step is also bounded in bytes. */
-void snapshot_step(struct snapshot *snapshot, uint32_t objects);
+/* Visits objects until the work reaches `objects` or the snapshot is complete. Returns the work done,
+ * which can exceed the limit by the size of the last object. */
+uint32_t snapshot_step(struct snapshot *snapshot, uint32_t objects);
 /* Returns the next chunk, or NULL if none is ready. Only the final chunk can be partly
  * filled. The caller owns the blob. */
 struct blob *snapshot_next(struct snapshot *snapshot);
@@ -48,6 +56,26 @@ void snapshot_end(struct snapshot *snapshot);
 void snapshot_touch(struct snapshot *snapshot, struct message *m);
 /* Works like snapshot_touch() for a deduplication id of q. */
 void snapshot_touch_dedup(struct snapshot *snapshot, struct queue *q, struct dedup *d);
+/* Works like snapshot_touch() for the own fields of q. state_apply_record() calls it for the
+ * record's queue, so an operation needs it only if it changes another queue or the broker calls it
+ * directly. */
+void snapshot_touch_queue(struct snapshot *snapshot, struct queue *q);
+/* Works like snapshot_touch() for a session. */
+void snapshot_touch_session(struct snapshot *snapshot, struct session *x);
+/* Works like snapshot_touch() for a producer of q. */
+void
+snapshot_touch_producer(struct snapshot *snapshot, struct queue *q, struct producer *p);
+/* Works like snapshot_touch() for a subscription. */
+void snapshot_touch_subscription(struct snapshot *snapshot, struct subscription *sub);
+/* Works like snapshot_touch() for a backlog segment of q. */
+void snapshot_touch_segment(struct snapshot *snapshot,
+                            struct queue *q,
+                            struct backlog_segment *g);
+/* Works like snapshot_touch() for an event. */
+void snapshot_touch_event(struct snapshot *snapshot, struct stored_event *e);
+/* Completes the snapshot if it began on a state with uncommitted changes, which a replica avoids.
+ * Otherwise the rollback changes only objects that are already marked. */
+void snapshot_before_rollback(struct snapshot *snapshot);
 
 /* Creates a loader, which reads a snapshot incrementally into a new state. */
 struct snapshot_loader *snapshot_loader_new(void);

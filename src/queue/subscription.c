@@ -10,6 +10,7 @@
 #include "queue/digest.h"
 #include "queue/events.h"
 #include "queue/record_check.h"
+#include "queue/snapshot_write.h"
 #include "queue/task.h"
 #include "queue/tenant.h"
 #include "queue/topic.h"
@@ -218,6 +219,7 @@ subscription_new(struct state *s,
     struct subscription *sub = mem_calloc(1, sizeof *sub + texts_bytes);
     char *at = sub->texts;
     sub->topic = topic;
+    sub->snapshot_generation = s->snapshot_generation;
     sub->fields = *fields;
     sub->fields.queue = copy_text(&at, fields->queue);
     sub->fields.owner = copy_text(&at, fields->owner);
@@ -364,6 +366,8 @@ fits(const struct queue *topic, const struct subscription_fields *fields)
 static void
 replace(struct state *s, struct subscription *old, struct subscription *now)
 {
+    if (s->snapshot != NULL && old != NULL)
+        snapshot_touch_subscription(s->snapshot, old);
     if (old != NULL)
         unlink_subscription(s, old);
     if (now != NULL)
@@ -412,6 +416,8 @@ subscription_seek(struct state *s,
 {
     assert(sub != NULL && position_fits(sub->topic->topic, position) &&
            "the record has an unknown subscription or an invalid cursor");
+    if (s->snapshot != NULL)
+        snapshot_touch_subscription(s->snapshot, sub);
     struct undo_record *undo = undo_log_add(s, UNDO_POSITION);
     if (undo != NULL) {
         undo->position.position = &sub->fields.position;
@@ -579,6 +585,7 @@ subscription_decode(struct reader *r,
 void
 snapshot_subscription_put(struct bytes *out, const struct subscription *sub)
 {
+    queue_number_put(out, sub->topic->number);
     subscription_encode(out, RECORD_SUBSCRIPTION_SET, &sub->fields);
 }
 
@@ -597,9 +604,9 @@ snapshot_subscription_get(struct state *s, struct queue *topic, struct reader *r
 }
 
 uint64_t
-digest_subscription(uint64_t h, const struct subscription *sub)
+digest_subscription(const struct subscription *sub)
 {
     struct bytes all = {0};
     snapshot_subscription_put(&all, sub);
-    return digest_mix_and_free(h, &all);
+    return digest_mix_and_free(DIGEST_SEED, &all);
 }

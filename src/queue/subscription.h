@@ -46,8 +46,9 @@ struct subscription {
     /* The slices point into `texts`, where a zero byte follows each of them. */
     struct subscription_fields fields;
     struct queue *topic;
-    struct tenant *tenant;     /* A reference to fields.owner, or NULL. */
-    struct tree_node in_state; /* The node in state->subscriptions. */
+    struct tenant *tenant;        /* A reference to fields.owner, or NULL. */
+    struct tree_node in_state;    /* The node in state->subscriptions. */
+    uint32_t snapshot_generation; /* See message.snapshot_generation. */
     char texts[];
 };
 
@@ -199,7 +200,7 @@ enum status snapshot_subscription_get(struct state *s,
                                       struct queue *topic,
                                       struct reader *r) MUST_USE;
 
-/* Mixes the subscription's fields into the hash h and returns the result. */
-uint64_t digest_subscription(uint64_t h, const struct subscription *sub);
+/* Returns the digest of a subscription. */
+uint64_t digest_subscription(const struct subscription *sub);
 
 #endif

@@ -7,6 +7,7 @@
 #include "queue/digest.h"
 #include "queue/message_history.h"
 #include "queue/record_check.h"
+#include "queue/snapshot_write.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -116,6 +117,8 @@ task_destination(const struct state *s,
 void
 task_set(struct state *s, struct queue *q, const struct queue_task *task)
 {
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     const struct queue_task *old = task_by_id(q, &task->id);
     assert((task->state != TASK_RUNNING || task_running(q, task->kind) == old) &&
            "the record starts a second task of the same kind");
@@ -182,6 +185,8 @@ task_step(struct state *s,
 void
 task_set_daily(struct state *s, struct queue *q, const struct daily_tasks *counts)
 {
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     struct undo_record *undo = undo_log_add(s, UNDO_DAILY_TASKS);
     if (undo != NULL) {
         undo->daily_tasks.queue = q;

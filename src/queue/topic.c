@@ -7,6 +7,7 @@
 #include "queue/dedup.h"
 #include "queue/digest.h"
 #include "queue/producer.h"
+#include "queue/snapshot_write.h"
 #include "queue/subscription.h"
 #include "queue/tenant.h"
 #include "queue/undo_records.h"
@@ -226,6 +227,8 @@ topic_publish(struct state *s,
               void (*waits_cb)(void *ctx, struct message *m),
               void *ctx)
 {
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     struct topic *t = q->topic;
     struct envelope envelope = envelope_read(publish->envelope);
     assert(envelope.sequence == t->end.sequence &&
@@ -301,6 +304,8 @@ remove_dropped(struct topic *t, uint32_t count)
 void
 topic_trim(struct state *s, struct queue *q, uint32_t count)
 {
+    if (s->snapshot != NULL)
+        snapshot_touch_queue(s->snapshot, q);
     struct topic *t = q->topic;
     assert(t != NULL && count > 0 && count <= t->count - t->first &&
            "the record trims segments that do not exist");
@@ -419,7 +424,5 @@ digest_topic(uint64_t h, const struct topic *t)
     snapshot_topic_put(&all, t);
     for (uint32_t i = t->first; i < t->count; i++)
         snapshot_segment_put(&all, &t->segments[i]);
-    for (uint32_t i = 0; i < t->subscription_count; i++)
-        h = digest_subscription(h, t->subscriptions[i]);
     return digest_mix_and_free(h, &all);
 }

@@ -178,7 +178,7 @@ snapshot_topic_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
  * ST_CORRUPT if q is not a topic, or if the segment is invalid or not contiguous. */
 enum status snapshot_segment_get(struct queue *q, struct reader *r) MUST_USE;
 
-/* Mixes the topic, its manifest and its subscriptions into the hash h and returns the result. */
+/* Mixes the topic and its manifest into the hash h and returns the result. */
 uint64_t digest_topic(uint64_t h, const struct topic *t);
 
 #endif

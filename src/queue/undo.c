@@ -249,12 +249,6 @@ forget(struct state *s, const struct undo_record *undo)
 static void
 undo_message(struct state *s, struct message *m, const struct message_position *old)
 {
-    if (s->snapshot != NULL)
-        snapshot_touch(s->snapshot, m);
-    if (m->state == MESSAGE_NONE)
-        /* A snapshot in progress must skip the message, which was either removed before
-         * the snapshot began or already written. */
-        m->snapshot_generation = s->snapshot_generation;
     if (m->state == MESSAGE_UNACKED)
         m->consumer->next_unacked = m->unacked_order;
     index_move_message(m, old);
@@ -289,13 +283,9 @@ static void
 undo_dedup(struct state *s, struct queue *q, struct dedup *d, bool is_new)
 {
     if (!is_new) {
-        /* A snapshot in progress must skip the restored entry, as in undo_message(). */
-        d->snapshot_generation = s->snapshot_generation;
         dedup_insert(s, q, d);
         return;
     }
-    if (s->snapshot != NULL)
-        snapshot_touch_dedup(s->snapshot, q, d);
     dedup_remove(s, q, d);
     mem_free(d);
 }
@@ -396,8 +386,6 @@ undo_one(struct state *s, const struct undo_record *undo)
         msg_history_undo_text(s, undo->text.message, undo->text.old);
         break;
     case UNDO_MSG_HISTORY:
-        if (s->snapshot != NULL)
-            snapshot_touch(s->snapshot, undo->msg_history.message);
         msg_history_undo(undo->msg_history.message,
                          undo->msg_history.has_lost ? &undo->msg_history.lost : NULL);
         break;
@@ -434,6 +422,8 @@ undo_log_rollback(struct state *s)
            "durability-0 messages must be dropped before a rollback");
     if (undo_log_is_empty(j))
         return;
+    if (s->snapshot != NULL)
+        snapshot_before_rollback(s->snapshot);
     struct undo_record *newest;
     while ((newest = undo_log_newest(j)) != NULL) {
         struct undo_record undo = *newest;

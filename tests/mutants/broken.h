@@ -184,6 +184,9 @@ enum broken {
     BROKEN_SHARED_LOSS,
     BROKEN_NODE_LOSS,
 
+    /* The mutants of tests/sim/checker_snapshot.c. */
+    BROKEN_TOUCH_SESSION,
+
     /* The mutants of tests/sim/checker_stats.c. */
     BROKEN_STATS_SEAL,
 

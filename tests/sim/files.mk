@@ -18,6 +18,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker_pull.c \
 	tests/sim/checker_stats.c \
 	tests/sim/checker_tasks.c \
+	tests/sim/checker_snapshot.c \
 	tests/sim/checker_state.c \
 	tests/sim/checker_failover.c \
 	tests/sim/checker_replies.c \
@@ -105,6 +106,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=waiting_report_all \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=publish_one \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
+	-Wl,--wrap=snapshot_begin,--wrap=snapshot_step,--wrap=snapshot_next,--wrap=snapshot_touch_session \
 	-Wl,--wrap=stats_block_new \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \
 	-Wl,--wrap=memory_admit,--wrap=memory_available \

@@ -180,6 +180,7 @@ struct sim_memory {
 };
 
 struct sim_node {
+    uint64_t snapshot_digest; /* The state's digest when its last snapshot began. */
     struct sim_memory memory;
     struct sim *sim;
     uint32_t id;

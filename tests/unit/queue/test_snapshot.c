@@ -3,9 +3,11 @@
 #include "queue/snapshot_write.h"
 
 #include "base/limits.h"
+#include "queue/events.h"
 #include "rig.h"
 #include "suites.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -68,6 +70,8 @@ START_TEST(a_snapshot_contains_the_state_at_its_start)
     for (int i = 0; i < 150; i++)
         commit_random_entry(&rig);
     for (int round = 0; round < 5; round++) {
+        if (round % 2 == 0) /* Otherwise the first rollback completes the snapshot. */
+            rig_commit(&rig, rig.in_flight_count);
         bytes_clear(&out);
         uint64_t digest = state_digest(rig.a);
         uint64_t applied = rig.a->applied;
@@ -202,6 +206,78 @@ START_TEST(a_queue_restored_by_a_rollback_is_not_added_to_a_running_snapshot)
 }
 END_TEST
 
+/* Variant 0 has many queues, and variant 1 has one queue with many sessions. */
+START_TEST(queues_and_sessions_are_written_in_bounded_steps)
+{
+    struct rig rig;
+    struct bytes out = {0};
+    struct queue *q = NULL;
+    uint64_t work = 0;
+    rig_init(&rig, 9);
+    rig_begin(&rig);
+    for (int i = 0; i < 5000; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "q%d", i);
+        if (q == NULL || _i == 0)
+            q = rig_queue(&rig, name, 10);
+        rig_session(&rig, q, 1);
+    }
+    rig_end(&rig);
+    rig_commit(&rig, 1);
+    struct snapshot *snapshot = snapshot_begin(rig.a);
+    ck_assert_ptr_null(snapshot_next(snapshot));
+    while (!snapshot_is_done(snapshot)) {
+        uint32_t done = snapshot_step(snapshot, 50);
+        ck_assert_uint_le(done, 53);
+        work += done;
+        drain(snapshot, &out);
+    }
+    ck_assert_uint_ge(work, 5000 + out.size / SNAPSHOT_OBJECT_BYTES / 2);
+    ck_assert_uint_eq(snapshot_step(snapshot, 50), 0);
+    snapshot_end(snapshot);
+    bytes_fini(&out);
+    rig_fini(&rig);
+}
+END_TEST
+
+/* Adds and commits `count` events of one actor. */
+static void
+add_events(struct rig *rig, const char *actor, int count)
+{
+    struct record record = rig_sample(RECORD_EVENT);
+    record.event.actor = slice_from_text(actor);
+    rig_begin(rig);
+    for (int i = 0; i < count; i++)
+        rig_apply(rig, &record);
+    rig_end(rig);
+    rig_commit(rig, 1);
+}
+
+START_TEST(events_that_are_evicted_during_a_snapshot_are_included)
+{
+    struct rig rig;
+    struct bytes out = {0};
+    struct state *loaded = NULL;
+    rig_init(&rig, 10);
+    add_events(&rig, "rare", 100);
+    while (events_after(rig.a, 100) == NULL || events_after(rig.a, 100)->number == 101)
+        add_events(&rig, "frequent", 1000);
+    uint64_t digest = state_digest(rig.a);
+    struct snapshot *snapshot = snapshot_begin(rig.a);
+    ck_assert_ptr_null(snapshot_next(snapshot));
+    snapshot_step(snapshot, 10);
+    add_events(&rig, "frequent", 1000);
+    snapshot_step(snapshot, UINT32_MAX);
+    drain(snapshot, &out);
+    snapshot_end(snapshot);
+    ck_assert_int_eq(load(slice_of(out.data, out.size), SIZE_MAX, &loaded), ST_OK);
+    ck_assert_uint_eq(state_digest(loaded), digest);
+    state_free(loaded);
+    bytes_fini(&out);
+    rig_fini(&rig);
+}
+END_TEST
+
 START_TEST(large_bodies_span_chunks)
 {
     struct rig rig;
@@ -318,6 +394,8 @@ suite_snapshot(void)
     tcase_add_test(tc, large_bodies_span_chunks);
     tcase_add_test(tc, thousands_of_messages_are_loaded_and_freed_in_steps);
     tcase_add_test(tc, an_empty_state_has_a_snapshot);
+    tcase_add_loop_test(tc, queues_and_sessions_are_written_in_bounded_steps, 0, 2);
+    tcase_add_test(tc, events_that_are_evicted_during_a_snapshot_are_included);
     suite_add_tcase(suite, tc);
     return suite;
 }
