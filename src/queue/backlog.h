@@ -159,7 +159,8 @@ struct backlog_change {
      * borrowed for the duration of the callback. */
     struct blob *bytes;
     uint32_t offset;
-    uint32_t crc; /* The CRC-32C of the file up to the end of `bytes`. */
+    uint32_t crc;  /* The CRC-32C of the file up to the end of `bytes`. */
+    bool is_stats; /* True if `bytes` are appended to a statistics segment. */
 };
 
 /* --- Lookups (backlog.c) --- */

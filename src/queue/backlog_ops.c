@@ -100,6 +100,7 @@ commit(struct state *s, struct segment_update *update)
         change.bytes = update->appended;
         change.offset = g->size_bytes - update->appended->size;
         change.crc = g->crc;
+        change.is_stats = backlog_is_stats(g);
     }
     if (update->appended != NULL || update->now == NULL)
         report(s, &change);

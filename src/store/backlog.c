@@ -24,6 +24,7 @@ append(struct segment_store *k,
     uint32_t crc_before = s->listed.crc;
     s->listed.size_bytes = c->offset + c->bytes->size;
     s->listed.crc = c->crc;
+    segment_set_stats(k, s, c->is_stats);
     /* Restart the wait before the segment is declared lost. A peer that lacks the
      * newest bytes of a growing segment may only be lagging. */
     s->refused_ms = 0;

@@ -220,6 +220,7 @@ struct segment_store {
     /* True if a file was deleted or truncated after space_refresh() last fsynced the
      * directory. Some file systems free the space only at that fsync. */
     bool has_removed;
+    uint64_t stats_count; /* The number of segments that have listed.is_stats set. */
     bool is_low; /* True if a store that cannot evict has too little free space. */
 };
 
@@ -273,6 +274,10 @@ void segment_event(struct segment_store *k,
                    const struct stored_segment *s,
                    const char *event,
                    const char *consequence);
+
+/* Records whether s is a statistics segment. */
+void
+segment_set_stats(struct segment_store *k, struct stored_segment *s, bool is_stats);
 
 /* Records the size and checksum that the manifest lists for one segment, and returns
  * the segment. If is_trusted is set, a file of at least that size counts as intact

@@ -29,6 +29,7 @@ struct listed_segment {
      * deliverable, or UINT64_MAX for dead letters and statistics. If several segments are missing, the
      * store fetches the one with the earliest time first. */
     uint64_t needed_ms;
+    bool is_stats; /* True for a statistics segment. */
 };
 
 struct listed_topic {

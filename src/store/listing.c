@@ -87,6 +87,7 @@ backlog_listed(const struct backlog_segment *g)
         .needed_ms = g->stream.kind == BACKLOG_DEAD || backlog_is_stats(g)
                          ? UINT64_MAX
                          : g->front.ready_ms,
+        .is_stats = backlog_is_stats(g),
     };
 }
 

@@ -57,8 +57,17 @@ segment_get(struct segment_store *k, struct segment_name name)
 }
 
 void
+segment_set_stats(struct segment_store *k, struct stored_segment *s, bool is_stats)
+{
+    k->stats_count -= s->listed.is_stats;
+    k->stats_count += is_stats;
+    s->listed.is_stats = is_stats;
+}
+
+void
 segment_free(struct segment_store *k, struct stored_segment *s)
 {
+    segment_set_stats(k, s, false);
     segment_enter(k, s, SEGMENT_INTACT);
     k->counts[SEGMENT_INTACT]--;
     k->status.report.file_bytes -= s->file_bytes;
@@ -148,6 +157,7 @@ segment_list(struct segment_store *k,
              bool is_trusted)
 {
     struct stored_segment *s = segment_get(k, listed->name);
+    segment_set_stats(k, s, listed->is_stats);
     s->listed = *listed;
     if (listed->size_bytes <= s->end)
         return s;

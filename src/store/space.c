@@ -91,10 +91,10 @@ space_is_full(struct segment_store *k)
     if (k->rules->may_evict)
         return false;
     space_refresh(k);
-    /* A store without segments is never low on space. Otherwise a disk that other data
+    /* A store without messages is never low on space. Otherwise a disk that other data
      * has filled would keep rejecting publishes after all queues had drained. */
-    k->is_low =
-        k->segments.count > 0 && !leaves_free(k, FULL_SIXTEENTHS + k->is_low, 0);
+    k->is_low = k->segments.count > k->stats_count &&
+                !leaves_free(k, FULL_SIXTEENTHS + k->is_low, 0);
     return k->is_low || k->failed_write_count > 0;
 }
 

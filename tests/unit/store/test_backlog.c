@@ -390,6 +390,32 @@ START_TEST(a_low_disk_counts_as_full_and_loses_no_file)
 }
 END_TEST
 
+/* With _i == 1, the store learns of the segments from a listing. */
+START_TEST(statistics_alone_do_not_make_a_low_disk_full)
+{
+    const struct record seal = {
+        .type = RECORD_STATS_SEAL, .queue = 1, .stats_segment = 999};
+    state_apply_record(t.state, &seal, stores_writer(&t).timestamp_ms);
+    drop(FIRST);
+    drop(SECOND);
+    stores_run(&t, 200);
+    if (_i == 1)
+        restart(a);
+    set_free_bytes(a, 1900000);
+    stores_run(&t, 200);
+    ck_assert(a->status.is_full);
+    drop(OPEN);
+    stores_run(&t, 200);
+    ck_assert_uint_gt(a->status.report.file_bytes, 0);
+    ck_assert(!a->status.is_full);
+    drop(seal.stats_segment);
+    append(OPEN, 1, 10);
+    set_free_bytes(a, 1000000);
+    stores_run(&t, 200);
+    ck_assert(a->status.is_full);
+}
+END_TEST
+
 /* With _i == 1, the segment is also corrupt on every node, so it can never be verified. */
 START_TEST(an_append_to_a_full_disk_delays_the_sync_until_a_removal_frees_space)
 {
@@ -491,6 +517,7 @@ backlog_store_suite(void)
     tcase_add_test(tc, a_new_node_gets_a_message_whose_body_is_corrupt_everywhere);
     tcase_add_test(tc, a_segment_that_no_node_has_reads_as_zeros);
     tcase_add_test(tc, a_low_disk_counts_as_full_and_loses_no_file);
+    tcase_add_loop_test(tc, statistics_alone_do_not_make_a_low_disk_full, 0, 2);
     tcase_add_loop_test(
         tc, an_append_to_a_full_disk_delays_the_sync_until_a_removal_frees_space, 0, 2);
     tcase_add_test(tc, failed_appends_beyond_the_retry_memory_are_fetched_later);
