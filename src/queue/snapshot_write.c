@@ -76,6 +76,9 @@ struct snapshot {
     uint64_t last_number;
     struct uuid last_id;
     struct bytes last_name;
+    /* The highest id when the cursor reached the current kind. Objects with higher ids are marked.
+     * They are not visited, because publishers can add them faster than the cursor advances. */
+    struct uuid max_id;
     bool has_last; /* False before the first object of each kind. */
     bool
         has_uncommitted; /* True if the snapshot began on a state with uncommitted changes. */
@@ -533,8 +536,12 @@ visit_messages(struct snapshot *snapshot, struct queue *q)
                                  : tree_first(ids);
     if (node == NULL)
         return false;
+    if (!snapshot->has_last)
+        snapshot->max_id = CONTAINER_OF(tree_last(ids), struct message, in_ids)->id;
     for (;; snapshot->work_bytes += SNAPSHOT_OBJECT_BYTES) {
         struct message *m = CONTAINER_OF(node, struct message, in_ids);
+        if (uuid_compare(&m->id, &snapshot->max_id) > 0)
+            return false;
         snapshot->last_id = m->id;
         snapshot_touch(snapshot, m);
         node = tree_next(node);
@@ -549,6 +556,11 @@ visit_dedup(struct snapshot *snapshot, struct queue *q)
 {
     struct dedup *d = dedup_next(q, snapshot->has_last ? &snapshot->last_id : NULL);
     if (d == NULL)
+        return false;
+    if (!snapshot->has_last)
+        snapshot->max_id =
+            CONTAINER_OF(tree_last(&q->dedup_order), struct dedup, in_order)->id;
+    if (uuid_compare(&d->id, &snapshot->max_id) > 0)
         return false;
     snapshot->last_id = d->id;
     snapshot_touch_dedup(snapshot, q, d);

@@ -240,6 +240,54 @@ START_TEST(queues_and_sessions_are_written_in_bounded_steps)
 }
 END_TEST
 
+/* Publishes and commits 20 messages with deduplication ids. */
+static void
+publish_twenty(struct rig *rig, const struct queue *q)
+{
+    rig_begin(rig);
+    for (int i = 0; i < 20; i++) {
+        char dedup[24];
+        struct record record = rig_sample(RECORD_PUBLISH);
+        (void)snprintf(dedup, sizeof dedup, "d%u", (unsigned)q->next_order);
+        record.queue = q->number;
+        record.publish.id = rig_id(rig);
+        record.publish.order = q->next_order;
+        record.publish.dedup = slice_from_text(dedup);
+        rig_apply(rig, &record);
+    }
+    rig_end(rig);
+    rig_commit(rig, 1);
+}
+
+START_TEST(a_snapshot_ends_although_publishers_are_faster_than_its_steps)
+{
+    struct rig rig;
+    struct bytes out = {0};
+    struct state *loaded = NULL;
+    rig_init(&rig, 11);
+    rig_begin(&rig);
+    struct queue *q = rig_queue(&rig, "q", 10);
+    rig_end(&rig);
+    rig_commit(&rig, 1);
+    publish_twenty(&rig, q);
+    ck_assert_uint_eq(q->dedups.count, 20);
+    uint64_t digest = state_digest(rig.a);
+    struct snapshot *snapshot = snapshot_begin(rig.a);
+    for (int i = 0; i < 50; i++) {
+        snapshot_step(snapshot, 10);
+        publish_twenty(&rig, q);
+    }
+    drain(snapshot, &out);
+    ck_assert(snapshot_is_done(snapshot));
+    snapshot_end(snapshot);
+    ck_assert_int_eq(load(slice_of(out.data, out.size), SIZE_MAX, &loaded), ST_OK);
+    ck_assert_uint_eq(state_digest(loaded), digest);
+    state_free(loaded);
+    bytes_fini(&out);
+    rig_fini(&rig);
+}
+END_TEST
+
 /* Adds and commits `count` events of one actor. */
 static void
 add_events(struct rig *rig, const char *actor, int count)
@@ -395,6 +443,7 @@ suite_snapshot(void)
     tcase_add_test(tc, thousands_of_messages_are_loaded_and_freed_in_steps);
     tcase_add_test(tc, an_empty_state_has_a_snapshot);
     tcase_add_loop_test(tc, queues_and_sessions_are_written_in_bounded_steps, 0, 2);
+    tcase_add_test(tc, a_snapshot_ends_although_publishers_are_faster_than_its_steps);
     tcase_add_test(tc, events_that_are_evicted_during_a_snapshot_are_included);
     suite_add_tcase(suite, tc);
     return suite;
