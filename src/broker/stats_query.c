@@ -28,7 +28,8 @@ struct stats_query {
     struct stats_row_view *rows;
     uint32_t count;
     uint32_t capacity;
-    uint64_t after; /* The segments up to this id have been read. */
+    uint64_t visits; /* The rows decoded or collected since the last work_charge(). */
+    uint64_t after;  /* The segments up to this id have been read. */
     struct backlog_reader reader;
 };
 
@@ -55,6 +56,7 @@ collect(struct stats_query *query, const struct stats_history_row *row)
         query->rows = rows;
         query->capacity = capacity;
     }
+    query->visits++;
     struct stats_row_view *view = &query->rows[query->count++];
     *view = (struct stats_row_view){.at_secs = row->at_secs};
     for (uint32_t i = 0; i < column_count(query); i++)
@@ -94,6 +96,7 @@ collect_rows(struct stats_query *query,
         if (!is_first || row.at_secs != query->last.at_secs)
             collect(query, &row);
         query->last = row;
+        query->visits++;
     }
 }
 
@@ -189,6 +192,8 @@ stats_read(struct broker *b,
     if (*query == NULL)
         *query = query_new(b, q, is_usage, day);
     enum status status = advance(b, q, *query);
+    work_charge(b, (*query)->visits * WORK_VISIT_STEPS);
+    (*query)->visits = 0;
     if (status == ST_OK) {
         *ret_rows = (*query)->rows;
         *ret_count = (*query)->count;

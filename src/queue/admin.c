@@ -16,6 +16,7 @@
 #include "queue/subscription.h"
 #include "queue/tenant.h"
 #include "queue/undo_records.h"
+#include "queue/work_steps.h"
 
 #include <assert.h>
 #include <string.h>
@@ -152,6 +153,7 @@ keep_rows(struct state *s, struct stats_history **history, uint32_t count)
 {
     struct undo_record *undo = undo_log_add(s, UNDO_TRIM);
     struct stats_history *old = *history;
+    s->work_steps += old->row_count * WORK_VISIT_STEPS;
     *history = stats_history_tail(old, count);
     if (undo != NULL) {
         undo->history.history = old;

@@ -442,6 +442,7 @@ backlog_append_stats(
     update.appended = blob_new(stored_message_size(&m));
     update.appended->size = 0;
     append_message(&update, &scratch, &m);
+    s->work_steps += block->size / WORK_STEP_BYTES;
     install(s, q, &update);
     bytes_fini(&scratch);
     blob_put(block);

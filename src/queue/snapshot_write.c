@@ -101,11 +101,19 @@ push_filling(struct snapshot *snapshot)
     snapshot->filled = 0;
 }
 
+/* Counts work both for the current step and for the work budget. */
+static void
+charge(struct snapshot *snapshot, uint64_t size_bytes)
+{
+    snapshot->work_bytes += size_bytes;
+    snapshot->state->work_steps += size_bytes / WORK_STEP_BYTES;
+}
+
 static void
 write_bytes(struct snapshot *snapshot, const void *data, size_t size)
 {
     const uint8_t *from = data;
-    snapshot->work_bytes += size;
+    charge(snapshot, size);
     while (size > 0) {
         if (snapshot->filling == NULL)
             snapshot->filling = blob_new(LIMIT_SNAPSHOT_CHUNK);
@@ -538,7 +546,7 @@ visit_messages(struct snapshot *snapshot, struct queue *q)
         return false;
     if (!snapshot->has_last)
         snapshot->max_id = CONTAINER_OF(tree_last(ids), struct message, in_ids)->id;
-    for (;; snapshot->work_bytes += SNAPSHOT_OBJECT_BYTES) {
+    for (;; charge(snapshot, SNAPSHOT_OBJECT_BYTES)) {
         struct message *m = CONTAINER_OF(node, struct message, in_ids);
         if (uuid_compare(&m->id, &snapshot->max_id) > 0)
             return false;
@@ -632,7 +640,7 @@ snapshot_step(struct snapshot *snapshot, uint32_t objects)
             snapshot_touch_queue(snapshot, snapshot->next_queue);
         else
             write_trailer(snapshot);
-        snapshot->work_bytes += SNAPSHOT_OBJECT_BYTES;
+        charge(snapshot, SNAPSHOT_OBJECT_BYTES);
     }
     return (uint32_t)min_u64(snapshot->work_bytes / SNAPSHOT_OBJECT_BYTES, UINT32_MAX);
 }

@@ -22,6 +22,7 @@
 #define HF_QUEUE_SNAPSHOT_WRITE_H
 
 #include "queue/state.h"
+#include "queue/work_steps.h"
 
 struct backlog_segment;
 struct producer;
@@ -37,6 +38,8 @@ uint64_t snapshot_index(const struct snapshot *snapshot);
 /* In the work limit of snapshot_step(), each this many bytes of output count as one
  * additional object. */
 #define SNAPSHOT_OBJECT_BYTES 512
+/* What one such object adds to state.work_steps. Output that a change triggers is charged too. */
+#define SNAPSHOT_OBJECT_STEPS (SNAPSHOT_OBJECT_BYTES / WORK_STEP_BYTES)
 
 /* Visits objects until the work reaches `objects` or the snapshot is complete. Returns the work done,
  * which can exceed the limit by the size of the last object. */

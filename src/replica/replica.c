@@ -458,6 +458,7 @@ replica_end_iteration(struct replica *r, uint64_t now_ms)
                          !r->has_waiting && broker_is_settled(r->broker), now_ms);
     try_epoch(r);
     replica_continue_restoring(r);
+    work_start(r->broker, WORK_SNAPSHOT, "snapshot");
     try_begin_snapshot(r);
     /* Finish the snapshot only once the segment files are durable. A finished snapshot lets
      * the log be trimmed, and until then the log is the only durable copy of newly archived
@@ -466,6 +467,7 @@ replica_end_iteration(struct replica *r, uint64_t now_ms)
     bool is_backlog_synced = storage_is_synced(&r->stores[STORE_BACKLOG]);
     if (snapshotter_step(&r->snapshotter, r->rlog, is_archived && is_backlog_synced))
         replica_event(r, "snapshot.encoded", r->snapshotter.index);
+    work_stop(r->broker);
     if (r->stores[STORE_ARCHIVE].is_active || r->stores[STORE_BACKLOG].is_active)
         storage_end_iteration(r);
     replica_watch_consistency(r);

@@ -3,11 +3,12 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "broker/work.h"
 
 #include <assert.h>
 #include <stdio.h>
 
-#define SNAPSHOT_STEP_OBJECTS  512
+#define SNAPSHOT_STEP_OBJECTS  (WORK_SNAPSHOT_STEPS / SNAPSHOT_OBJECT_STEPS)
 #define SNAPSHOT_BACKLOG_BYTES (4u << 20)
 #define SNAPSHOT_BYTES         (64u << 20)
 

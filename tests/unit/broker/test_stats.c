@@ -46,8 +46,10 @@ read_today(uint32_t *ret_count)
     struct stats_row_view *rows = NULL;
     uint32_t busy = 0;
     uint64_t today = w.b->clock.time_ms / STATS_DAY_MS;
+    uint64_t steps = work_turn_steps(w.b);
     ck_assert_int_eq(stats_read(w.b, world_queue(&w), false, today, &rows, ret_count),
                      ST_OK);
+    ck_assert_uint_ge(work_turn_steps(w.b) - steps, *ret_count * WORK_VISIT_STEPS);
     for (uint32_t i = 0; i < *ret_count; i++) {
         busy += rows[i].columns[0] > 0;
         if (i > 0)

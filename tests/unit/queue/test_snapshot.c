@@ -226,8 +226,13 @@ START_TEST(queues_and_sessions_are_written_in_bounded_steps)
     rig_commit(&rig, 1);
     struct snapshot *snapshot = snapshot_begin(rig.a);
     ck_assert_ptr_null(snapshot_next(snapshot));
+    rig.a->work_steps = 0;
+    snapshot_touch_queue(snapshot, q);
+    ck_assert_uint_gt(rig.a->work_steps, 0);
     while (!snapshot_is_done(snapshot)) {
+        rig.a->work_steps = 0;
         uint32_t done = snapshot_step(snapshot, 50);
+        ck_assert_uint_ge(rig.a->work_steps / SNAPSHOT_OBJECT_STEPS + 1, done);
         ck_assert_uint_le(done, 53);
         work += done;
         drain(snapshot, &out);
