@@ -1,5 +1,5 @@
 // Tests that sealed statistics survive a snapshot installation, a failover, and a backup with a restore. The nodes record
-// every second, so the first rows are sealed after about a minute and a half.
+// every second, so the first rows are sealed after about a minute and a half. It therefore runs only with HOLDFAST_LONG=1.
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,6 +7,7 @@ import { after, before, test } from "node:test";
 import { Cluster, until } from "./lib.mjs";
 import { holdfastctl, Topics } from "./subscriptions.mjs";
 
+const skip = process.env.HOLDFAST_LONG !== "1" && "needs HOLDFAST_LONG=1";
 const ALL = [1, 2, 3];
 const t = new Topics();
 const path = (...names) => join(t.cluster.dir, ...names);
@@ -27,6 +28,7 @@ async function rows() {
 const expectFirstRows = async () => assert.equal((await until(rows)).slice(0, firstRows.length), firstRows);
 
 before(async () => {
+  if (skip) return;
   t.cluster = await Cluster.up({ set: { "stats-frequency-secs": 1, "usage-frequency-secs": 1 } });
   await t.cluster.leadBy(1);
   t.node = 0;
@@ -40,7 +42,7 @@ before(async () => {
 }, { timeout: 120000 });
 after(() => t.cluster?.down());
 
-test("a node that installs a snapshot fetches the sealed rows, and serves them as the leader", { timeout: 300000 }, async () => {
+test("a node that installs a snapshot fetches the sealed rows, and serves them as the leader", { skip, timeout: 300000 }, async () => {
   await node("kill", 3);
   await until(() => files(1).length > 0, 200000);
   await t.json("topic create noise archive-max-bytes=0");
@@ -58,7 +60,7 @@ test("a node that installs a snapshot fetches the sealed rows, and serves them a
 });
 
 for (const name of ["one", "all"]) {
-  test(`a backup of ${name} of the queues restores the sealed rows`, { timeout: 120000 }, async () => {
+  test(`a backup of ${name} of the queues restores the sealed rows`, { skip, timeout: 120000 }, async () => {
     for (const id of ALL) {
       const config = path(`node${id}`, "holdfast.conf");
       await node("kill", id);
@@ -73,7 +75,7 @@ for (const name of ["one", "all"]) {
   });
 }
 
-test("deleting the queue deletes its files", { timeout: 120000 }, async () => {
+test("deleting the queue deletes its files", { skip, timeout: 120000 }, async () => {
   await t.json("queue delete demo --yes");
   await until(() => ALL.every((id) => files(id).length === 0), 60000);
 });
