@@ -57,6 +57,7 @@ test("a node that installs a snapshot fetches the sealed rows, and serves them a
   await t.cluster.leadBy(3);
   await expectFirstRows();
   assert.ok((await t.json("backlog status")).statistics_bytes > 0);
+  assert.match((await t.ctl("backlog drop --dry-run", files(3)[0])).out, /all statistics in the segment would be deleted/);
 });
 
 for (const name of ["one", "all"]) {

@@ -229,6 +229,9 @@ handle_backlog_drop(struct command *command)
     } else if (command->options.is_dry_run) {
         describe_drop(command, state_queue(replica_state(n->replica), name.queue), 0,
                       backlog_message_count(g));
+        if (backlog_is_stats(g))
+            bytes_put_text(&command->text, "\nall statistics in the segment would be "
+                                           "deleted, even if they can be read");
         command_reply(command);
     } else if (n->backlog_drop != NULL) {
         command_refuse(
