@@ -82,16 +82,19 @@ async function freeBase() {
 export const printed = (...args) => execFileSync(program("ctl", "holdfastctl"), args, { encoding: "utf8", stdio: "pipe" });
 
 export class Cluster {
+  #limited = ["-c", 'exec "$0" "$@"', script]; // The arguments of sh that run local-cluster under the limits of the nodes.
+
   /** Starts a cluster with the settings in `set`. `dataKiB` limits each node's memory (RLIMIT_DATA), and `files` its
-   * descriptors. The cluster's directory is created in `under`. */
+   * descriptors, also after a restart. The cluster's directory is created in `under`. */
   static async up({ nodes = 3, set = {}, dataKiB = "unlimited", files, under = tmpdir() } = {}) {
     const c = new Cluster();
+    c.#limited = ["-c", `ulimit -d ${dataKiB} ${files ? `&& ulimit -n ${files} ` : ""}&& exec "$0" "$@"`, script];
     const settings = Object.entries({ "election-timeout-ms": CALM_ELECTION_MS, ...PAGING, ...set }).flatMap(([name, value]) => ["--set", `${name}=${value}`]);
     for (let tries = 3; ; tries--) {
       c.dir = mkdtempSync(join(under, "holdfast-e2e-"));
       const args = ["up", "--nodes", String(nodes), "--dir", c.dir, "--base-port", String(await freeBase()), "--json", ...settings];
       try {
-        c.info = JSON.parse(execFileSync("sh", ["-c", `ulimit -d ${dataKiB} ${files ? `&& ulimit -n ${files} ` : ""}&& exec "$0" "$@"`, script, ...args], { encoding: "utf8", timeout: 90000 }));
+        c.info = JSON.parse(execFileSync("sh", [...c.#limited, ...args], { encoding: "utf8", timeout: 90000 }));
         break;
       } catch (error) {
         rmSync(c.dir, { recursive: true, force: true });
@@ -109,13 +112,13 @@ export class Cluster {
   }
 
   run(...args) {
-    return execFileSync(script, [...args, "--dir", this.dir], { encoding: "utf8", timeout: 60000 }).trim();
+    return execFileSync("sh", [...this.#limited, ...args, "--dir", this.dir], { encoding: "utf8", timeout: 60000 }).trim();
   }
 
   /** Runs local-cluster like run(), but without blocking the event loop. */
   async command(...args) {
     return new Promise((done, fail) => {
-      execFile(script, [...args, "--dir", this.dir], { encoding: "utf8", timeout: 60000 }, (error, out) => (error ? fail(error) : done(out.trim())));
+      execFile("sh", [...this.#limited, ...args, "--dir", this.dir], { encoding: "utf8", timeout: 60000 }, (error, out) => (error ? fail(error) : done(out.trim())));
     });
   }
 

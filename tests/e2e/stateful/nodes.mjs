@@ -37,7 +37,7 @@ export function control(node, argv) {
 }
 
 /** Runs holdfastctl and returns { exit, output }. Throws if it crashes or prints a sanitizer report. */
-function holdfastctl(...args) {
+export function holdfastctl(...args) {
   return new Promise((done, fail) => {
     execFile(program("ctl", "holdfastctl"), args, { timeout: HANG_MS }, (error, stdout, stderr) => {
       if (error?.signal || /Sanitizer|runtime error/.test(stderr)) fail(new Failure(`holdfastctl ${args.join(" ")} crashed or hung:\n${stderr}`));
@@ -46,13 +46,10 @@ function holdfastctl(...args) {
   });
 }
 
-async function mustSucceed(...args) {
+export async function mustSucceed(...args) {
   const { exit, output } = await holdfastctl(...args);
   if (exit !== 0) throw new Failure(`holdfastctl ${args.join(" ")} failed with exit code ${exit}:\n${output}`);
 }
-
-/** A sanitizer's report is not a log event. A failed assertion and a corrupt file are log events of the level "error". */
-const isErrorLine = (line) => !line.startsWith("ts=") || line.split(" ", 2)[1] === "level=error";
 
 function isAlive(pid) {
   try {
@@ -73,7 +70,8 @@ export class Nodes {
     // A node's pid is 0 while the node is meant to be stopped.
     this.all = cluster.info.nodes.map((node) => {
       const config = join(node.dir, "holdfast.conf");
-      return { ...node, config, data: join(node.dir, "data"), address: /^cluster-listen = (.*)/m.exec(readFileSync(config, "utf8"))[1], logOffset: 0 };
+      const setting = (name) => new RegExp(`^${name} = (.*)`, "m").exec(readFileSync(config, "utf8"))[1];
+      return { ...node, config, data: setting("data-dir"), address: setting("cluster-listen"), logOffset: 0 };
     });
   }
 
@@ -81,6 +79,10 @@ export class Nodes {
   static async start(random, count, log) {
     const set = { "election-timeout-ms": 1000, "drain-secs": 0, "snapshot-min-bytes": random.pick([4096, 65536, 1 << 20]), "auto-create": random.pick(["yes", "no", "no"]) };
     return new Nodes(await Cluster.up({ nodes: count, set }), log);
+  }
+
+  close() {
+    this.cluster.down();
   }
 
   running() {
@@ -100,12 +102,17 @@ export class Nodes {
 
   // --- Checks ---
 
+  /** A sanitizer's report is not a log event. A failed assertion and a corrupt file are log events of the level "error". */
+  isErrorLine(line) {
+    return !line.startsWith("ts=") || line.split(" ", 2)[1] === "level=error";
+  }
+
   /** Throws if a node has exited or has written an error to its log. */
   checkProcesses() {
     for (const node of this.all) {
       const hasExited = node.pid !== 0 && !isAlive(node.pid);
-      const report = this.#newLogLines(node).filter(isErrorLine);
-      if (hasExited || report.length > 0) throw new Failure(`Node ${node.id} ${hasExited ? "exited" : "reported an error"}.`);
+      const report = this.#newLogLines(node).filter((line) => this.isErrorLine(line));
+      if (hasExited || report.length > 0) throw new Failure(`Node ${node.id} ${hasExited ? "exited" : "reported an error"}. ${report[0] ?? ""}`);
     }
   }
 
@@ -123,7 +130,7 @@ export class Nodes {
   describeLogs() {
     return this.all.map((node) => {
       const lines = readFileSync(join(node.dir, "log"), "utf8").trimEnd().split("\n");
-      const report = lines.findIndex(isErrorLine);
+      const report = lines.findIndex((line) => this.isErrorLine(line));
       return `Log of node ${node.id}:\n${(report < 0 ? lines.slice(-6) : lines.slice(Math.max(0, report - 4), report + 45)).join("\n")}`;
     }).join("\n\n");
   }
@@ -135,7 +142,7 @@ export class Nodes {
       const result = await attempt();
       if (result) return result;
     }
-    throw new Failure(`The fuzzer waited ${HANG_MS} ms for ${describe()}.`);
+    throw new Failure(`The test waited ${HANG_MS} ms for ${describe()}.`);
   }
 
   async waitForLeader() {
@@ -156,13 +163,19 @@ export class Nodes {
     return reply.json;
   }
 
+  /** Creates or replaces an access key with all permissions on the names that match the pattern, and returns it. */
+  async createKey(name, pattern, ...quotas) {
+    for (;;) {
+      await this.command(["key", "delete", name], EXIT_NOT_FOUND);
+      // If the reply is lost in a failover, the retry finds that the key exists.
+      const key = await this.command(["key", "create", name, ...quotas, "--allow", `${pattern}:publish,consume,inspect,manage,admin`], EXIT_EXISTS);
+      if (key.secret) return key;
+    }
+  }
+
   /** Creates the access key with all permissions. No random command names this key, but a restore can remove its secret. */
   async createRootKey() {
-    do {
-      await this.command(["key", "delete", ROOT_KEY], EXIT_NOT_FOUND);
-      // If the reply is lost in a failover, the retry finds that the key exists.
-      this.rootKey = await this.command(["key", "create", ROOT_KEY, "--allow", "*:publish,consume,inspect,manage,admin"], EXIT_EXISTS);
-    } while (!this.rootKey.secret);
+    this.rootKey = await this.createKey(ROOT_KEY, "*");
   }
 
   /** Gives each node its real address again. A random "cluster add" may have cut a minority of the nodes off. */
@@ -211,6 +224,10 @@ export class Nodes {
     for (const node of nodes) node.pid = 0;
     await Promise.all(nodes.map((node) => this.cluster.command(how, String(node.id))));
     this.checkProcesses();
+    await this.checkStopped(nodes);
+  }
+
+  async checkStopped(nodes) {
     await Promise.all(nodes.map((node) => mustSucceed("data", "check", node.data)));
   }
 
@@ -220,6 +237,10 @@ export class Nodes {
     if (nodes.length > 0) this.log(`start node ${nodes.map((node) => node.id)}`);
     await Promise.all([...nodes.map((node) => this.cluster.command("start", String(node.id))), this.#resetAddresses()]);
     for (const node of nodes) node.pid = this.cluster.pids()[node.id - 1];
+    await this.checkStarted();
+  }
+
+  async checkStarted() {
     await this.checkAgreement();
   }
 

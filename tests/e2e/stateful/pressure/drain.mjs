@@ -1,0 +1,52 @@
+// The last phase of the pressure test, in which healthy consumers must be able to empty every queue.
+import { sleep } from "../../lib.mjs";
+import { Failure, HANG_MS } from "../nodes.mjs";
+import { attempt, receive } from "./tenant.mjs";
+
+const CREDIT = 20;
+
+/** Ends the connections and leases of the greedy tenants. */
+async function release(nodes, tenants) {
+  for (const tenant of tenants) tenant.disconnect();
+  for (const endLease of tenants.flatMap((tenant) => tenant.leases.splice(0))) {
+    let last;
+    await nodes.poll(() => `the end of a lease. The last error was ${last.message}`, () => endLease().catch((error) => (last = error).status < 500 && error.status > 0 && !/Throttled/.test(error.message)));
+  }
+}
+
+/** Returns the counters of the queues and subscriptions that still have messages. */
+async function listBacklogs(nodes) {
+  const [{ subscriptions }, { queues }] = [await nodes.command(["subscription", "list"]), await nodes.command(["queue", "list"])];
+  const byName = new Map();
+  for (const { queue, subscription, settings, ...counters } of [...subscriptions, ...queues]) {
+    const name = queue ?? subscription;
+    byName.set(name, { name, ...byName.get(name), ...counters });
+  }
+  return [...byName.values()].filter((backlog) => backlog.messages > 0 || backlog.dead_letter > 0 || backlog.lag > 0);
+}
+
+/** Consumes all messages and dead letters with the operator's key, and returns their number. Throws if that stalls. */
+export async function drain(nodes, operator, tenants) {
+  await release(nodes, tenants);
+  const links = new Map();
+  let [connection, count, progressAt, leftMin] = [undefined, 0, Date.now(), Infinity];
+  const accept = (delivery, receiver) => {
+    delivery.accept();
+    receiver.add_credit(1);
+    [count, progressAt] = [count + 1, Date.now()];
+  };
+  for (;; await sleep(500)) {
+    const left = await listBacklogs(nodes);
+    if (left.length === 0) return count;
+    if (left.length < leftMin) [leftMin, progressAt] = [left.length, Date.now()];
+    if (Date.now() > progressAt + HANG_MS) throw new Failure(`${left.length} queues cannot be drained, for example:\n${left.slice(0, 3).map((queue) => JSON.stringify(queue)).join("\n")}`);
+    if (!connection || connection.error) connection = await attempt(operator.amqp());
+    await Promise.all(left.map(async ({ name, state, dead_letter: dead }) => {
+      // No other link can attach to the queue of an abandoned durable subscriber.
+      if (name.startsWith("_amqp.durable.")) return void (await attempt(operator.admin("msg purge", { queue: name })));
+      if (state === "paused") await attempt(operator.admin("subscription resume", { name }));
+      if (dead > 0) await attempt(operator.admin("dlq redrive", { queue: name, all: true, rate: 100000 }));
+      if (connection && (!links.get(name) || links.get(name).error)) links.set(name, await attempt(receive(connection, `queues/${name}`, CREDIT, accept)));
+    }));
+  }
+}
