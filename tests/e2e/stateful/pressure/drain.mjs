@@ -4,6 +4,8 @@ import { Failure, HANG_MS } from "../nodes.mjs";
 import { attempt, receive } from "./tenant.mjs";
 
 const CREDIT = 20;
+// Each concurrent admin request needs a TLS connection. Opening hundreds at once blocks this process until they time out.
+const REQUESTS_MAX = 8;
 
 /** Ends the connections and leases of the greedy tenants. */
 async function release(nodes, tenants) {
@@ -35,18 +37,21 @@ export async function drain(nodes, operator, tenants) {
     receiver.add_credit(1);
     [count, progressAt] = [count + 1, Date.now()];
   };
+  const beginToEmpty = async ({ name, state, dead_letter: dead }) => {
+    // No other link can attach to the queue of an abandoned durable subscriber.
+    if (name.startsWith("_amqp.durable.")) return void (await attempt(operator.admin("msg purge", { queue: name })));
+    if (state === "paused") await attempt(operator.admin("subscription resume", { name }));
+    if (dead > 0) await attempt(operator.admin("dlq redrive", { queue: name, all: true, rate: 100000 }));
+    if (connection && (!links.get(name) || links.get(name).error)) links.set(name, await attempt(receive(connection, `queues/${name}`, CREDIT, accept)));
+  };
   for (;; await sleep(500)) {
     const left = await listBacklogs(nodes);
     if (left.length === 0) return count;
     if (left.length < leftMin) [leftMin, progressAt] = [left.length, Date.now()];
     if (Date.now() > progressAt + HANG_MS) throw new Failure(`${left.length} queues cannot be drained, for example:\n${left.slice(0, 3).map((queue) => JSON.stringify(queue)).join("\n")}`);
     if (!connection || connection.error) connection = await attempt(operator.amqp());
-    await Promise.all(left.map(async ({ name, state, dead_letter: dead }) => {
-      // No other link can attach to the queue of an abandoned durable subscriber.
-      if (name.startsWith("_amqp.durable.")) return void (await attempt(operator.admin("msg purge", { queue: name })));
-      if (state === "paused") await attempt(operator.admin("subscription resume", { name }));
-      if (dead > 0) await attempt(operator.admin("dlq redrive", { queue: name, all: true, rate: 100000 }));
-      if (connection && (!links.get(name) || links.get(name).error)) links.set(name, await attempt(receive(connection, `queues/${name}`, CREDIT, accept)));
+    await Promise.all(Array.from({ length: REQUESTS_MAX }, async () => {
+      while (left.length > 0) await beginToEmpty(left.pop());
     }));
   }
 }
