@@ -16,6 +16,8 @@ async function release(nodes, tenants) {
   }
 }
 
+const sizeOf = ({ messages = 0, dead_letter: dead = 0, lag = 0 }) => messages + dead + lag;
+
 /** Returns the counters of the queues and subscriptions that still have messages. */
 async function listBacklogs(nodes) {
   const [{ subscriptions }, { queues }] = [await nodes.command(["subscription", "list"]), await nodes.command(["queue", "list"])];
@@ -24,7 +26,7 @@ async function listBacklogs(nodes) {
     const name = queue ?? subscription;
     byName.set(name, { name, ...byName.get(name), ...counters });
   }
-  return [...byName.values()].filter((backlog) => backlog.messages > 0 || backlog.dead_letter > 0 || backlog.lag > 0);
+  return [...byName.values()].filter((backlog) => sizeOf(backlog) > 0);
 }
 
 /** Consumes all messages and dead letters with the operator's key, and returns their number. Throws if that stalls. */
@@ -35,7 +37,7 @@ export async function drain(nodes, operator, tenants) {
   const accept = (delivery, receiver) => {
     delivery.accept();
     receiver.add_credit(1);
-    [count, progressAt] = [count + 1, Date.now()];
+    count++;
   };
   const beginToEmpty = async ({ name, state, dead_letter: dead }) => {
     // No other link can attach to the queue of an abandoned durable subscriber.
@@ -47,7 +49,9 @@ export async function drain(nodes, operator, tenants) {
   for (;; await sleep(500)) {
     const left = await listBacklogs(nodes);
     if (left.length === 0) return count;
-    if (left.length < leftMin) [leftMin, progressAt] = [left.length, Date.now()];
+    // A delivery is not progress, because the same message might be delivered forever.
+    const total = left.reduce((sum, backlog) => sum + sizeOf(backlog), 0);
+    if (total < leftMin) [leftMin, progressAt] = [total, Date.now()];
     if (Date.now() > progressAt + HANG_MS) throw new Failure(`${left.length} queues cannot be drained, for example:\n${left.slice(0, 3).map((queue) => JSON.stringify(queue)).join("\n")}`);
     if (!connection || connection.error) connection = await attempt(operator.amqp());
     await Promise.all(Array.from({ length: REQUESTS_MAX }, async () => {
