@@ -4,7 +4,7 @@
 // without a change here. An argument's value is chosen by its name if this file knows the name, and otherwise by its
 // type. A command is sent to the admin listener, to the control socket or over a WebSocket.
 import https from "node:https";
-import { EXIT_EXISTS, EXIT_NOT_FOUND, EXIT_REFUSED, EXIT_USAGE, Failure, control } from "./nodes.mjs";
+import { EXIT_EXISTS, EXIT_NOT_FOUND, EXIT_REFUSED, EXIT_USAGE, Failure, HANG_MS, control } from "./nodes.mjs";
 import { messageKey, messageKind, subject } from "./pools.mjs";
 import { toJson } from "./random.mjs";
 import { adminRequest, sendAdminRequest } from "./websocket.mjs";
@@ -143,6 +143,7 @@ export class Admin {
           if (isStream) request.destroy();
         });
       });
+      request.setTimeout(HANG_MS, () => this.fuzzer.fail(new Failure(`Node ${node.id} did not reply to ${path} within ${HANG_MS} ms.`)));
       request.on("error", () => done({ status: 0, text: "" })).end(body);
     });
   }
