@@ -67,10 +67,10 @@ class Pressure extends Runner {
   }
 
   async #checkBudgets() {
-    await this.nodes.checkBudgets();
+    await this.nodes.sampleBudgets();
     const key = await attempt(this.operator.admin("key show", { name: "limited" }));
     const usage = key?.quotas["max-stored-bytes"].usage;
-    if (usage > QUOTA_USAGE_MAX) throw new Failure(`A tenant with a quota of ${QUOTA_BYTES} bytes has stored ${usage} bytes.`);
+    if (key && !(usage <= QUOTA_USAGE_MAX)) throw new Failure(`A tenant with a quota of ${QUOTA_BYTES} bytes has stored ${usage} bytes.`);
     await sleep(1000);
   }
 

@@ -102,18 +102,30 @@ export class SmallNodes extends Nodes {
     return super.isErrorLine(line) || (line.includes(" event=loop.slow ") && Number(parseLogfmt(line).cpu_ms) > ITERATION_CPU_MS_MAX);
   }
 
-  /** Throws if a node reports that it has exceeded a budget. */
-  async checkBudgets() {
+  /** Throws if a node reports that it has exceeded a budget. Returns false if some node did not reply. */
+  async sampleBudgets() {
+    let isComplete = true;
     for (const node of this.running()) {
       const { status, text } = await get(`${node.metrics}/metrics`).catch(() => ({}));
+      isComplete &&= status === 200;
       if (status !== 200) continue;
       const gauges = `${text}peak_resident_bytes ${peakResidentBytes(node)}`;
-      const gauge = (name) => Number(new RegExp(`^${name} (.*)`, "m").exec(gauges)?.[1] ?? 0);
+      const gauge = (name) => {
+        const value = Number(new RegExp(`^${name} (.*)`, "m").exec(gauges)?.[1]);
+        if (Number.isNaN(value)) throw new Failure(`Node ${node.id} does not report ${name}.`);
+        return value;
+      };
       for (const name of REPORTED) this.peaks[name] = Math.max(this.peaks[name] ?? 0, gauge(name));
       for (const [name, limit] of Object.entries(BUDGETS)) {
         if (gauge(name) > gauge(limit)) throw new Failure(`Node ${node.id} exceeded a budget: ${name} is ${gauge(name)}, and ${limit} is ${gauge(limit)}.`);
       }
     }
+    return isComplete;
+  }
+
+  /** Throws unless every running node reports that it is within its budgets. */
+  async checkBudgets() {
+    await this.poll(() => "the metrics of all nodes", () => this.sampleBudgets());
   }
 
   /** A restart resets the gauges, so they are checked first. */
