@@ -14,6 +14,7 @@ const DISKS_MIB = [1000, 1600, 1600];
 const VOLUMES_MIB = [4, 16, 48, 128, 256];
 const SHORT_VOLUMES_MIB = [4, 8, 32];
 const SHORT_CLEAN_UP_STEPS = 11;
+const HOARDING = "consumer hoarding";
 const QUOTA_BYTES = 20 * MIB;
 // Histories and waiting consumers may take a tenant somewhat above its quota.
 const QUOTA_USAGE_MAX = 2 * QUOTA_BYTES;
@@ -74,11 +75,15 @@ class Pressure extends Runner {
     await sleep(1000);
   }
 
-  /** Checks that the small tenant is served while the others hold what they have taken, and then disrupts the cluster. */
+  /** Checks that the small tenant is served while the others hold what they have taken. */
+  async #checkBystander() {
+    await this.waitForSteps();
+    if (!this.nodes.hasForeignFiles) await this.supervise(this.bystander.waitForTrips());
+  }
+
   async #endRound(disruption) {
     const { nodes } = this;
-    await this.waitForSteps();
-    if (!nodes.hasForeignFiles) await this.supervise(this.bystander.waitForTrips());
+    await this.#checkBystander();
     this.isDisrupted = true;
     await this.supervise(nodes.running().length < nodes.all.length ? nodes.startStopped() : nodes.waitForLeader());
     if (disruption) await this.supervise(this.perform(disruption, new Random(this.seed, "disruption", this.step)));
@@ -100,9 +105,10 @@ class Pressure extends Runner {
   async #performEach(actions) {
     for (const action of actions) {
       await this.round([action], this.step + 1, Infinity);
-      if (this.step % SHORT_CLEAN_UP_STEPS > 0) continue;
-      await this.waitForSteps();
-      for (const tenant of this.tenants) await this.supervise(this.#cleanUp(tenant));
+      const mustCleanUp = this.step % SHORT_CLEAN_UP_STEPS === 0;
+      // The actions that follow the hoarding are faults, which excuse the small tenant's failures.
+      if (mustCleanUp || action.name === HOARDING) await this.#checkBystander();
+      if (mustCleanUp) for (const tenant of this.tenants) await this.supervise(this.#cleanUp(tenant));
     }
   }
 
@@ -111,7 +117,7 @@ class Pressure extends Runner {
     const { nodes, bystander } = this;
     const all = this.select([...Object.keys(ACTIONS).map((name) => ({ name, weight: 1, isLong: true, run: (random) => this.#act(name, random) })), ...this.disruptions()]);
     const [actions, disruptions] = [all.filter((action) => !action.isDisruption), all.filter((action) => action.isDisruption)];
-    const hoarding = actions.filter(({ name }) => name === "consumer hoarding");
+    const hoarding = actions.filter(({ name }) => name === HOARDING);
     this.#inBackground(() => this.#checkBudgets());
     const stopBystander = this.#inBackground(() => bystander.attemptTrip());
     await this.supervise(bystander.waitForTrips());
