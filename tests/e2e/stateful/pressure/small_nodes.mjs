@@ -1,6 +1,6 @@
 // The cluster under the pressure test: nodes with little memory and small disks, and the checks of their budgets.
 import { execFile, execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { Cluster, sleep } from "../../lib.mjs";
@@ -23,6 +23,11 @@ const BUDGETS = {
 const REPORTED = [...Object.keys(BUDGETS), "holdfast_backlog_file_bytes", "holdfast_iteration_seconds_max"];
 
 const foreignFile = (node) => join(dirname(node.data), "foreign");
+
+function removeDisks(disks) {
+  execFileSync("umount", ["--lazy", ...readdirSync(disks).map((id) => join(disks, id))]);
+  rmSync(disks, { recursive: true });
+}
 
 /** Returns 0 if the node has just stopped. */
 function peakResidentBytes({ pid }) {
@@ -50,13 +55,17 @@ export class SmallNodes extends Nodes {
     }
     // The stacks of threads count towards RLIMIT_DATA, so their number must not depend on the machine.
     const set = { "data-dir": `${disks}/{id}/data`, "drain-secs": 0, "network-threads": 1 };
-    return Object.assign(new SmallNodes(await Cluster.up({ nodes: count, set, dataKiB: DATA_LIMIT_MIB << 10 }), log), { disks });
+    try {
+      return Object.assign(new SmallNodes(await Cluster.up({ nodes: count, set, dataKiB: DATA_LIMIT_MIB << 10 }), log), { disks });
+    } catch (error) {
+      removeDisks(disks);
+      throw error;
+    }
   }
 
   close() {
     super.close();
-    execFileSync("umount", ["--lazy", ...this.all.map((node) => dirname(node.data))]);
-    rmSync(this.disks, { recursive: true });
+    removeDisks(this.disks);
   }
 
   /** Acts as another program that leaves only `freeBytes` on the disks of the nodes. */
