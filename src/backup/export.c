@@ -58,7 +58,7 @@ struct segment_cursor {
     struct merge_key key;
     const struct backlog_segment *segment;
     uint64_t offset; /* The message's offset in the backup file. */
-    uint64_t end;    /* The offset of the segment's end. */
+    uint64_t end;    /* The offset at which the sorted sequence ends. */
 };
 
 /* --- Input and output --- */
@@ -276,6 +276,39 @@ sort_residents(const struct queue *q)
     return all;
 }
 
+/* Returns the number of sorted sequences in a segment. A delay segment is sorted by ready time and
+ * not in delivery order, so each of its messages is a sequence. */
+static uint32_t
+count_sequences(const struct queue *q, const struct backlog_segment *g)
+{
+    return backlog_is_delay_stream(q, &g->stream) ? g->left.messages : 1;
+}
+
+/* Starts a cursor for each sequence of the queue's segments. The caller frees the returned array. */
+static struct segment_cursor *
+start_cursors(struct exporter *e, const struct queue *q, struct tree *cursors)
+{
+    const struct backlog_segment *g;
+    size_t count = 0;
+    for (g = backlog_after(q, 0); g != NULL; g = backlog_after(q, g->id))
+        count += count_sequences(q, g);
+    struct segment_cursor *all = mem_calloc(count + 1, sizeof *all);
+    struct segment_cursor *c = all;
+    for (g = backlog_after(q, 0); g != NULL; g = backlog_after(q, g->id)) {
+        uint64_t start = backup_segment_offset(e->loaded, STORE_BACKLOG,
+                                               (struct segment_name){q->number, g->id});
+        uint64_t offset = start + g->front.offset;
+        for (uint32_t left = count_sequences(q, g); left > 0; left--, c++) {
+            *c = (struct segment_cursor){
+                .segment = g, .offset = offset, .end = start + g->size_bytes};
+            schedule(e, cursors, c);
+            if (left > 1)
+                offset = c->end = c->offset + e->scratch.size;
+        }
+    }
+    return all;
+}
+
 /* Writes all messages of e->queues[index] by merging its resident messages with its backlog
  * segments. Segments that contain dead letters are not sorted. That is harmless, because
  * dead letters have no delivery order and do not affect the order of the other messages. */
@@ -284,19 +317,9 @@ put_messages(struct exporter *e, uint8_t index)
 {
     const struct queue *q = e->queues[index];
     struct resident *residents = sort_residents(q);
-    struct segment_cursor *all = mem_calloc(q->segments.count + 1, sizeof *all);
-    struct segment_cursor *c = all;
     struct tree cursors;
     tree_init(&cursors, compare_cursors);
-    for (const struct backlog_segment *g = backlog_after(q, 0); g != NULL;
-         g = backlog_after(q, g->id), c++) {
-        uint64_t start = backup_segment_offset(e->loaded, STORE_BACKLOG,
-                                               (struct segment_name){q->number, g->id});
-        *c = (struct segment_cursor){.segment = g,
-                                     .offset = start + g->front.offset,
-                                     .end = start + g->size_bytes};
-        schedule(e, &cursors, c);
-    }
+    struct segment_cursor *all = start_cursors(e, q, &cursors);
     for (size_t i = 0; i < q->by_id.count && e->code == EXIT_DONE; i++) {
         put_paged(e, index, &cursors, &residents[i].key);
         put_resident(e, index, residents[i].message);

@@ -16,6 +16,7 @@
 #include "broker/message_history.h"
 #include "broker/outbox.h"
 #include "broker/settle.h"
+#include "queue/keys.h"
 #include "queue/message_history.h"
 #include "queue/waiting.h"
 
@@ -431,7 +432,8 @@ deliver_all(struct broker *b, struct leader_queue *lq)
         struct consumer *searcher =
             lq->ready_selective > 0 ? selective_next(b, lq) : NULL;
         if (m == NULL && searcher == NULL)
-            break;
+            return !keys_search_is_interrupted(lq->queue) ||
+                   !leader_queue_accepts_any(lq);
         if (!work_may_continue(b) || batch_is_overdue(b))
             return false;
         if (searcher != NULL && m != NULL && !goes_first(searcher))
@@ -453,8 +455,8 @@ static bool
 has_nothing_to_deliver(const struct broker *b, const struct leader_queue *lq)
 {
     return !queue_delivers(lq->queue) ||
-           (!page_in_is_expected(b, lq) &&
-            waiting_ready(lq->queue, b->clock.time_ms) == NULL);
+           (waiting_ready(lq->queue, b->clock.time_ms) == NULL &&
+            !page_in_is_expected(b, lq));
 }
 
 /* Completes the drain request of each AMQP link for which the queue has no more

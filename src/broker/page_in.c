@@ -324,6 +324,23 @@ plan_look_ahead(struct step *s)
     (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, window);
 }
 
+/* Requests the due messages of the delay segments, even if the read-ahead window is full of
+ * messages with blocked keys. The limit on look-ahead does not apply, because those keys may be
+ * waiting for the very messages that are read. */
+static void
+plan_due_delays(struct step *s)
+{
+    struct backlog_segment *g = backlog_first_due_delay(s->q, s->now_ms);
+    if (g == NULL || is_fetching(s->in, g) ||
+        (!s->is_starved && s->in->share_bytes <= 0))
+        return;
+    struct window window = adapt_window(s, g);
+    window.high_bytes = max_u64(window.high_bytes, reply_bytes(s));
+    uint64_t bytes = plan_stream(s, g, resident_walk_waiting(NULL), 0, window);
+    if (!s->is_starved)
+        s->in->share_bytes -= (int64_t)bytes;
+}
+
 /* Requests the needed segments of each shared stream, which is a sequence of segments
  * that is not specific to one message key. Ready messages of more urgent priorities
  * count towards a stream's read-ahead window, because they are delivered first. */
@@ -344,6 +361,8 @@ plan_shared(struct step *s)
             g->stream.kind == BACKLOG_ORDERED
                 ? (struct resident_walk){WALK_IDS, tree_first(&s->q->messages)}
                 : resident_walk_waiting(waiting_first_of(s->q, g->stream.priority));
+        if (g->stream.kind == BACKLOG_ORDERED)
+            bytes = 0; /* This walk covers all priorities. */
         bytes += plan_stream(s, g, walk, bytes, s->window);
     }
 }
@@ -355,6 +374,16 @@ is_next_key(const struct step *s, struct slice key)
 {
     const struct message *next = waiting_ready(s->q, s->now_ms);
     return next != NULL && slice_equal(message_key(next), key);
+}
+
+/* Reduces the read-ahead window of a slowly consumed key so that the windows of all keys fit into
+ * memory. Otherwise most of each window would be paged out again after one delivery. */
+static struct window
+share_window(const struct step *s, struct window window)
+{
+    uint64_t bytes = s->b->pager.limits.look_ahead_bytes / 8 / s->q->segments.count + 1;
+    bool is_slow = window.low_bytes == pager_window_of(s->b, s->q, 0).low_bytes;
+    return is_slow && bytes < window.low_bytes ? (struct window){bytes, bytes} : window;
 }
 
 /* Plans the key stream whose first segment is g. Each key has its own read-ahead
@@ -379,7 +408,13 @@ plan_key(struct step *s, struct backlog_segment *g)
     if ((!is_needed_now && !pager_may_look_ahead(s->b, s->q)) ||
         (uses_share && s->in->share_bytes <= 0))
         return;
+    bool is_ample = pager_is_below(s->b, s->q, LOOK_AHEAD_AMPLE);
+    if (!is_ample &&
+        (bytes > min_bytes || keys_is_blocked(s->q, key, g->front.order, s->now_ms)))
+        return;
     window = adapt_window(s, g);
+    if (!is_ample)
+        window = share_window(s, window);
     if (uses_share)
         s->in->share_bytes -= (int64_t)window.high_bytes;
     window.low_bytes = max_u64(window.low_bytes, min_bytes);
@@ -401,7 +436,8 @@ plan_keys(struct step *s)
     struct backlog_segment *g =
         backlog_from_stream(s->q, in->is_in_keys ? &in->next_key : &shared, false);
     for (unsigned i = 0; g != NULL && g->stream.kind != BACKLOG_DEAD; i++) {
-        if (i == STEP_KEYS_MAX || free_fetch(s) == NULL) {
+        if (i == STEP_KEYS_MAX || free_fetch(s) == NULL ||
+            (i > 0 && !work_may_continue(s->b))) {
             in->next_key = g->stream;
             in->is_in_keys = true;
             return;
@@ -431,8 +467,11 @@ plan(struct step *s)
     if (in->share_bytes > (int64_t)s->window.low_bytes)
         in->share_bytes = (int64_t)s->window.low_bytes;
     in->delivered = delivered;
+    if (s->is_starved && keys_are_used(s->q))
+        page_out_make_room(s->b, s->lq);
     plan_look_ahead(s);
     plan_shared(s);
+    plan_due_delays(s);
     if (keys_are_used(s->q))
         plan_keys(s);
     else
@@ -462,7 +501,8 @@ limits_of(const struct step *s,
     /* The reserve is only for the next message. A later one might have to wait for another segment,
      * and its memory could then be missing for that segment's message. */
     if (allowed_bytes < min_bytes && s->is_starved && s->q->counts.in_flight == 0 &&
-        g == backlog_first_due(s->q, backlog_stream_key(&g->stream), s->now_ms)) {
+        (g == backlog_first_due(s->q, backlog_stream_key(&g->stream), s->now_ms) ||
+         g == backlog_first_due_delay(s->q, s->now_ms))) {
         allowed_bytes = pager_available(s->b, g, MEMORY_PROGRESS);
         max_bytes = 1;
     }
@@ -511,7 +551,12 @@ run_fetch(struct step *s,
     /* No read is pending, so only the timer can lead to an attempt with a more urgent need. */
     if (builder.refused_bytes > 0)
         timer_advance(s->b, &s->lq->timers[TIMER_PAGE_IN], 0);
-    pager_read_ahead(s->b, s->lq, &builder);
+    /* What plan_due_delays() reads beyond the limit must be able to move to shared segments. */
+    if (backlog_is_delay_stream(s->q, &g->stream) && is_due(g, s->now_ms) &&
+        !pager_may_look_ahead(s->b, s->q))
+        pager_page_in(s->b, s->lq, &builder);
+    else
+        pager_read_ahead(s->b, s->lq, &builder);
 }
 
 /* Returns true if a finished fetch should keep its unused data, because the same
@@ -597,7 +642,7 @@ page_in_is_expected(const struct broker *b, const struct leader_queue *lq)
 {
     const struct page_in *in = lq->pager.page_in;
     return may_have_due_segment(lq->queue, b->clock.time_ms) &&
-           (in == NULL || !in->is_finished);
+           (in == NULL || !in->is_finished || keys_search_is_interrupted(lq->queue));
 }
 
 bool
@@ -690,5 +735,10 @@ page_in_step(struct broker *b, struct leader_queue *lq)
     lq->pager.check_at_delivered = delivered + max_u64(margin / 2, 1);
     uint64_t pause_ms = list_is_empty(&lq->pager.polls) ? CHECK_EVERY_MS : BLOCKED_MS;
     continues = continues || s.q->totals.delivered != delivered;
+    /* Receive requests and drains wait for the end of the search as they do for a page-in. */
+    if (keys_search_is_interrupted(s.q)) {
+        (void)waiting_ready(s.q, s.now_ms);
+        continues = true;
+    }
     timer_advance(b, timer, continues ? 0 : s.now_ms + pause_ms);
 }

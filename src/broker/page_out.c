@@ -25,6 +25,8 @@
 #define RECORD_STEPS    (16 * WORK_DECISION_STEPS)
 /* The number of segments that are examined to find one that accepts an append. */
 #define CANDIDATES_MAX  8
+/* An append copies the segment's key table, so a segment is full once its table has this size. */
+#define KEY_TABLE_BYTES (1u << 20)
 
 /* --- Choosing the queue --- */
 
@@ -40,6 +42,15 @@ pageable_bytes(const struct leader_queue *lq)
         return 0;
     uint64_t average = resident / (q->counts.messages - q->counts.paged);
     return min_u64(count * average, excess_u64(resident, lq->pager.floor_bytes));
+}
+
+/* Returns true if the queue has a deep backlog, and may have enough resident messages to append. */
+static bool
+is_deep(const struct pager *p, const struct leader_queue *lq)
+{
+    return lq->queue->counts.paged_bytes > p->limits.budget_bytes &&
+           queue_resident_bytes(lq->queue) >
+               lq->pager.deep_floor_bytes + p->limits.append_bytes / 2;
 }
 
 /* Updates the queue's membership in pager.ranks and pager.deep, from which page-out
@@ -60,9 +71,7 @@ rank_queue(struct broker *b, struct leader_queue *lq)
         uint64_t rank = min_u64(63 - (uint64_t)__builtin_clzll(bytes), PAGER_RANKS - 1);
         list_push_back(&p->ranks[rank], &pq->in_rank);
     }
-    if (lq->queue->counts.paged_bytes > p->limits.budget_bytes &&
-        resident > pq->deep_floor_bytes + p->limits.append_bytes / 2 &&
-        !list_is_linked(&pq->in_deep))
+    if ((is_deep(p, lq) || pq->needs_room) && !list_is_linked(&pq->in_deep))
         list_push_back(&p->deep, &pq->in_deep);
     return bytes;
 }
@@ -140,6 +149,21 @@ set_floor(const struct broker *b, struct leader_queue *lq)
     lq->pager.floor_until_ms = b->clock.time_ms + 1000 + b->state->queue_count;
 }
 
+static bool
+is_crowded(const struct broker *b, const struct queue *q)
+{
+    return b->state->backlog_segments < PAGER_SEGMENTS_MAX &&
+           !pager_is_below(b, q, LOOK_AHEAD_CROWDED);
+}
+
+void
+page_out_make_room(struct broker *b, struct leader_queue *lq)
+{
+    lq->pager.needs_room = is_crowded(b, lq->queue);
+    if (lq->pager.needs_room)
+        (void)rank_queue(b, lq);
+}
+
 /* Tries to select messages from the next queue that should be paged out. Returns false if
  * there is no such queue. */
 static bool
@@ -153,14 +177,19 @@ try_next_queue(struct broker *b)
         min_u64(max_u64(excess, p->limits.budget_bytes / 4), BACKLOG_SEGMENT_BYTES);
     struct leader_queue *lq = excess > 0 ? pop_largest(p) : NULL;
     if (lq != NULL) {
-        if (!selection_make(b, lq, wanted_bytes, false, &p->selection))
+        if (!selection_make(b, lq, wanted_bytes, SELECT_ANY, &p->selection))
             set_floor(b, lq);
         return true;
     }
     if (list_is_empty(&p->deep))
         return false;
     lq = CONTAINER_OF(list_pop_front(&p->deep), struct leader_queue, pager.in_deep);
-    if (!selection_make(b, lq, wanted_bytes, true, &p->selection))
+    if (lq->pager.needs_room)
+        lq->pager.needs_room =
+            is_crowded(b, lq->queue) &&
+            selection_make(b, lq, wanted_bytes, SELECT_BLOCKED, &p->selection);
+    if (!lq->pager.needs_room && is_deep(p, lq) &&
+        !selection_make(b, lq, wanted_bytes, SELECT_DEEP, &p->selection))
         lq->pager.deep_floor_bytes = queue_resident_bytes(lq->queue);
     return true;
 }
@@ -177,7 +206,8 @@ accepts(const struct broker *b,
 {
     uint64_t now_ms = b->clock.time_ms;
     if (g == NULL || !g->leader.is_open || g->leader.is_unreadable ||
-        g->size_bytes >= b->pager.limits.segment_bytes)
+        g->size_bytes >= b->pager.limits.segment_bytes ||
+        backlog_key_table_bytes(g) >= KEY_TABLE_BYTES)
         return false;
     if (g->stream.kind == BACKLOG_WAITING && first->ready_ms > now_ms &&
         g->last_ready_ms <= now_ms)
@@ -385,6 +415,7 @@ page_out_tick(struct broker *b)
     uint64_t budget = p->limits.budget_bytes;
     bool is_needed =
         stored_bytes > current_budget_bytes(b) || admitted_excess_bytes(b) > 0 ||
+        !list_is_empty(&p->deep) ||
         (b->state->backlog_bytes > budget / 2 && stored_bytes > p->limits.append_bytes);
     p->has_work = false;
     if ((!is_needed && p->selection.lq == NULL) || budget == 0 ||

@@ -16,14 +16,16 @@
 
 #include <stdlib.h>
 
-#define SAMPLES      64
-#define KEY_ATTEMPTS 8
+#define SAMPLES         64
+#define KEY_ATTEMPTS    8
 /* The number of messages that one selection may visit. */
-#define VISITS_MAX   (1u << 17)
+#define VISITS_MAX      (1u << 17)
 /* A stream counts as deep if its segments hold more than the memory budget, or if it
  * has at least this many. A deep stream is paged out even while the node is below the
  * budget. */
-#define DEEP_MAX     64
+#define DEEP_MAX        64
+/* A blocked key is paged out at this fraction of key_bytes, which still exceeds a manifest entry. */
+#define BLOCKED_DIVISOR 32
 
 struct selector {
     struct broker *b;
@@ -31,7 +33,8 @@ struct selector {
     const struct queue *q;
     uint64_t now_ms;
     uint64_t wanted_bytes;
-    bool is_deep_only;
+    uint64_t ready_until_ms; /* See pager_ready_until_ms(). */
+    enum selection_scope scope;
     struct selection *selection;
 };
 
@@ -53,10 +56,16 @@ selection_fini(struct selection *selection)
 }
 
 static uint64_t
-min_selection_bytes(const struct selector *s)
+min_selection_bytes(const struct selector *s, bool are_delayed)
 {
-    return s->is_deep_only ? s->b->pager.limits.append_bytes
-                           : max_u64(pager_min_bytes(s->b, s->q), 1);
+    /* Delayed messages can rarely be appended, so small selections would each need a segment. */
+    if (s->scope == SELECT_BLOCKED && are_delayed)
+        return min_u64(s->b->pager.limits.append_bytes,
+                       s->b->pager.limits.look_ahead_bytes / 16 + 1);
+    if (s->scope == SELECT_BLOCKED)
+        return s->b->pager.limits.key_bytes / BLOCKED_DIVISOR + 1;
+    return s->scope == SELECT_DEEP ? s->b->pager.limits.append_bytes
+                                   : max_u64(pager_min_bytes(s->b, s->q), 1);
 }
 
 static struct backlog_segment *
@@ -66,12 +75,12 @@ first_segment(const struct queue *q, const struct backlog_stream *stream)
     return g != NULL && backlog_is_same_stream(&g->stream, stream) ? g : NULL;
 }
 
-/* Returns true if messages of this stream may be selected. If s->is_deep_only is set,
+/* Returns true if messages of this stream may be selected. For SELECT_DEEP,
  * the stream must be deep (see DEEP_MAX). */
 static bool
 is_allowed(const struct selector *s, const struct backlog_stream *stream)
 {
-    if (!s->is_deep_only)
+    if (s->scope != SELECT_DEEP)
         return true;
     const struct backlog_segment *g = first_segment(s->q, stream);
     uint64_t bytes = 0;
@@ -87,17 +96,15 @@ is_allowed(const struct selector *s, const struct backlog_stream *stream)
 /* --- Collecting messages --- */
 
 static bool
-is_pageable(const struct selector *s, const struct message *m)
+is_pageable(const struct message *m)
 {
-    if (!backlog_can_page_out(m) || m->is_damaged)
-        return false;
-    if (m->state == MESSAGE_DEAD || !keys_keep_order(s->q))
-        return true;
-    /* In an `ordered` queue, a paged-out message blocks later messages even before it
-     * is due. A requeued message or one with a long delay therefore stays resident,
-     * because it would have to be paged in again at once. */
-    return m->deliveries == m->delivery.deliveries_before &&
-           m->ready_ms <= s->now_ms + 1000 * s->q->settings[SETTING_DELAY_SECS];
+    return backlog_can_page_out(m) && !m->is_damaged;
+}
+
+static bool
+is_delayed(const struct selector *s, const struct message *m)
+{
+    return m->ready_ms > s->ready_until_ms;
 }
 
 static void
@@ -134,12 +141,16 @@ is_candidate(const struct selector *s,
              const struct candidates *c,
              const struct message *m)
 {
-    if (m->state != MESSAGE_WAITING || !is_pageable(s, m) || is_in_front(c, m))
+    if (m->state != MESSAGE_WAITING || !is_pageable(m) || is_in_front(c, m) ||
+        is_delayed(s, m) != c->is_delayed)
         return false;
-    if (c->stream.kind == BACKLOG_WAITING && (m->ready_ms > s->now_ms) != c->is_delayed)
+    if (c->stream.key_size > 0)
+        return true;
+    /* A requeued message keeps its place in an `ordered` queue, so it would be read back at once. */
+    if (c->stream.kind == BACKLOG_ORDERED &&
+        m->deliveries != m->delivery.deliveries_before)
         return false;
-    return !m->is_read_ahead || c->stream.key_size > 0 ||
-           !pager_has_consumers(s->b, s->lq);
+    return !m->is_read_ahead || !pager_has_consumers(s->b, s->lq);
 }
 
 /* Returns true if the backward walk must stop at m, because no candidate remains. */
@@ -151,7 +162,7 @@ is_before_candidates(const struct selector *s,
     if (m == NULL || c->stream.kind == BACKLOG_ORDERED)
         return m == NULL;
     return m->fields.priority != c->stream.priority || is_in_front(c, m) ||
-           (c->is_delayed && m->ready_ms <= s->now_ms);
+           (c->is_delayed && !is_delayed(s, m));
 }
 
 /* Adds messages of c to the selection in reverse delivery order until their size
@@ -223,7 +234,7 @@ select_candidates(struct selector *s, struct candidates *c)
      * For delayed messages, wait with this until the node is above its memory budget.
      * More delayed messages have accumulated by then, so fewer segments overlap. */
     if (bytes < s->b->pager.limits.append_bytes &&
-        !(c->is_delayed && s->is_deep_only)) {
+        !(c->is_delayed && s->scope == SELECT_DEEP)) {
         struct bytes tail = *messages;
         *messages = (struct bytes){0};
         uint64_t older_bytes = collect(s, c, NULL, s->wanted_bytes);
@@ -235,7 +246,7 @@ select_candidates(struct selector *s, struct candidates *c)
             *messages = tail;
         }
     }
-    if (bytes < min_selection_bytes(s)) {
+    if (bytes < min_selection_bytes(s, c->is_delayed)) {
         bytes_fini(messages);
         return false;
     }
@@ -305,7 +316,7 @@ static bool
 select_dead_letters(struct selector *s)
 {
     const struct backlog_stream stream = {.kind = BACKLOG_DEAD};
-    if (s->q->dead.count == 0 || !is_allowed(s, &stream))
+    if (s->q->dead.count == 0 || s->scope == SELECT_BLOCKED || !is_allowed(s, &stream))
         return false;
     uint64_t bytes = 0;
     const struct tree_node *n = tree_first(&s->q->dead);
@@ -313,15 +324,15 @@ select_dead_letters(struct selector *s)
          n != NULL && bytes < s->wanted_bytes && visits < VISITS_MAX;
          visits++, n = tree_next(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
-        if (!is_pageable(s, m))
+        if (!is_pageable(m))
             continue;
         add_message(s, m);
         bytes += message_cost_bytes(m);
     }
     s->selection->stream = stream;
-    if (bytes < min_selection_bytes(s))
+    if (bytes < min_selection_bytes(s, false))
         bytes_fini(&s->selection->messages);
-    return bytes >= min_selection_bytes(s);
+    return bytes >= min_selection_bytes(s, false);
 }
 
 /* Returns one of SAMPLES waiting messages that are spread about evenly over the queue. The
@@ -356,12 +367,6 @@ take_largest(uint64_t *sizes, unsigned count)
     return largest;
 }
 
-static bool
-is_delayed(const struct selector *s, const struct message *m)
-{
-    return m->ready_ms > s->now_ms && !keys_keep_order(s->q);
-}
-
 static const struct tree *
 members_of(const struct message *m)
 {
@@ -374,9 +379,23 @@ static uint64_t
 min_key_bytes(const struct selector *s, const struct backlog_stream *stream)
 {
     const struct pager_limits *limits = &s->b->pager.limits;
+    if (s->scope == SELECT_BLOCKED &&
+        s->b->state->backlog_segments < PAGER_SEGMENTS_MAX / 2)
+        return 0;
     if (s->b->state->backlog_segments >= PAGER_SEGMENTS_MAX / 8)
         return limits->segment_bytes / 4;
     return first_segment(s->q, stream) == NULL ? limits->key_bytes : 0;
+}
+
+/* Reduces the front of a blocked key to the message that blocks it, if that is resident. Returns
+ * false if the key of these members is not blocked. */
+static bool
+shrink_front(const struct selector *s, const struct tree *members, struct candidates *c)
+{
+    const struct message *first = keys_member_message(tree_first(members));
+    bool is_blocker = keys_keep_order(s->q) && first->ready_ms > s->now_ms;
+    c->front_end = is_blocker ? first : NULL;
+    return keys_is_blocked(s->q, message_key(first), first->order + 1, s->now_ms);
 }
 
 /* Selects from the key stream that contains m, if that stream is large enough. */
@@ -393,7 +412,10 @@ select_key_of(struct selector *s, const struct message *m)
         return false;
     if (!is_allowed(s, &c.stream))
         return false;
-    c.front_end = key_front_end(s, &c.stream, members);
+    if (s->scope != SELECT_BLOCKED)
+        c.front_end = key_front_end(s, &c.stream, members);
+    else if (!shrink_front(s, members, &c))
+        return false;
     /* The key's delayed messages follow its ready ones. */
     for (unsigned visits = 0; visits < VISITS_MAX && !c.is_delayed &&
                               is_delayed(s, resident_walk_message(&c.walk));
@@ -408,7 +430,9 @@ select_large_key(struct selector *s, const struct message *const *samples)
     uint64_t sizes[SAMPLES] = {0};
     for (unsigned i = 0; i < SAMPLES; i++) {
         const struct message *m = samples[i];
-        bool is_new = m->fields.key_size > 0;
+        /* The delayed messages of an `ordered` queue go only to delay segments. */
+        bool is_new =
+            m->fields.key_size > 0 && !(keys_keep_order(s->q) && is_delayed(s, m));
         for (unsigned k = 0; k < i && is_new; k++)
             is_new = samples[k]->key != m->key ||
                      samples[k]->fields.priority != m->fields.priority ||
@@ -446,13 +470,27 @@ select_shared(struct selector *s, const struct message *last)
         .is_delayed = is_delayed(s, last),
         .walk = resident_walk_waiting(last),
     };
-    if (!is_allowed(s, &c.stream) || (!c.is_delayed && would_read_back(s)))
+    if (c.is_delayed)
+        c.stream = (struct backlog_stream){.kind = BACKLOG_WAITING,
+                                           .priority = last->fields.priority};
+    else if (s->scope == SELECT_BLOCKED || would_read_back(s))
+        return false;
+    if (!is_allowed(s, &c.stream))
         return false;
     if (c.stream.kind == BACKLOG_ORDERED)
         c.walk = (struct resident_walk){WALK_IDS, tree_last(&s->q->messages)};
     if (!c.is_delayed)
         c.front_end = queue_front_end(s);
     return select_candidates(s, &c);
+}
+
+/* Returns the same number for all messages that select_shared() may select together. */
+static unsigned
+group_of(const struct selector *s, const struct message *m)
+{
+    if (keys_keep_order(s->q) && !is_delayed(s, m))
+        return 0;
+    return 2u * (m->fields.priority - 1u) + is_delayed(s, m);
 }
 
 /* Tries the ready and the delayed messages of each priority, the largest group first. */
@@ -463,20 +501,17 @@ select_largest_shared(struct selector *s, const struct message *const *samples)
     const struct message *lasts[GROUPS] = {NULL};
     uint64_t sizes[GROUPS] = {0};
     const struct message *m = waiting_last_until(s->q, MESSAGE_PRIORITIES, UINT64_MAX);
-    if (keys_keep_order(s->q))
-        return select_shared(s, m);
     while (m != NULL) { /* Each step moves to the previous group. */
         uint8_t priority = m->fields.priority;
-        unsigned group = 2u * (priority - 1u) + is_delayed(s, m);
+        unsigned group = group_of(s, m);
         lasts[group] = m;
         sizes[group] = 1;
         m = is_delayed(s, m)
-                ? waiting_last_until(s->q, priority, s->now_ms)
+                ? waiting_last_until(s->q, priority, s->ready_until_ms)
                 : waiting_last_until(s->q, (uint8_t)(priority - 1), UINT64_MAX);
     }
     for (unsigned i = 0; i < SAMPLES; i++)
-        sizes[2u * (samples[i]->fields.priority - 1u) + is_delayed(s, samples[i])] +=
-            message_cost_bytes(samples[i]);
+        sizes[group_of(s, samples[i])] += message_cost_bytes(samples[i]);
     unsigned group;
     while ((group = take_largest(sizes, GROUPS)) < GROUPS)
         if (select_shared(s, lasts[group]))
@@ -500,7 +535,7 @@ bool
 selection_make(struct broker *b,
                struct leader_queue *lq,
                uint64_t wanted_bytes,
-               bool is_deep_only,
+               enum selection_scope scope,
                struct selection *ret_selection)
 {
     struct selector s = {
@@ -509,7 +544,8 @@ selection_make(struct broker *b,
         .q = lq->queue,
         .now_ms = b->clock.time_ms,
         .wanted_bytes = max_u64(wanted_bytes, b->pager.limits.append_bytes),
-        .is_deep_only = is_deep_only,
+        .ready_until_ms = pager_ready_until_ms(b, lq->queue),
+        .scope = scope,
         .selection = ret_selection,
     };
     *ret_selection = (struct selection){.lq = NULL};

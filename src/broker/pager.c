@@ -6,6 +6,7 @@
 #include "broker/pager.h"
 
 #include "broker/internal.h"
+#include "queue/keys.h"
 
 #include <assert.h>
 
@@ -159,13 +160,32 @@ pager_is_starved(const struct broker *b, const struct leader_queue *lq)
 }
 
 bool
-pager_may_look_ahead(const struct broker *b, const struct queue *q)
+pager_is_below(const struct broker *b,
+               const struct queue *q,
+               enum look_ahead_level level)
 {
     const struct backlog_segment *g = backlog_after(q, 0);
     uint64_t account = g == NULL ? q->tenant->account : charges_largest(g->charges);
-    return queue_resident_bytes(q) < b->pager.limits.look_ahead_bytes &&
-           memory_queue_used_bytes(q) < b->memory.budget_bytes / 4 &&
-           memory_available(b, MEMORY_SPARE, account, q) > 0;
+    uint64_t used_bytes = memory_queue_used_bytes(q);
+    uint64_t max_bytes =
+        min_u64(b->memory.budget_bytes / 4,
+                used_bytes + memory_available(b, MEMORY_SPARE, account, q));
+    return queue_resident_bytes(q) * LOOK_AHEAD_LIMIT <
+               b->pager.limits.look_ahead_bytes * level &&
+           used_bytes * LOOK_AHEAD_LIMIT < max_bytes * level;
+}
+
+bool
+pager_may_look_ahead(const struct broker *b, const struct queue *q)
+{
+    return pager_is_below(b, q, LOOK_AHEAD_LIMIT);
+}
+
+uint64_t
+pager_ready_until_ms(const struct broker *b, const struct queue *q)
+{
+    return b->clock.time_ms +
+           (keys_keep_order(q) ? 1000 * q->settings[SETTING_DELAY_SECS] : 0);
 }
 
 /* --- The operator's view --- */

@@ -80,7 +80,7 @@ struct pager {
     struct list ranks[PAGER_RANKS];
     /* The queues that are paged out early, even while the node is below its memory
      * budget. Each has more than that budget on disk (a deep backlog), and may have
-     * enough resident messages for another page-out. */
+     * enough resident messages for another page-out. The queues with needs_room are here too. */
     struct list deep;
     struct selection selection;
     uint64_t stored_bytes; /* broker_stored_bytes() after the previous iteration. */
@@ -104,6 +104,8 @@ struct pager_queue {
     uint64_t floor_until_ms;
     /* Like floor_bytes, but for the early page-out of the queues in pager.deep. */
     uint64_t deep_floor_bytes;
+    /* True from page_out_make_room() until nothing more needs to be or can be paged out. */
+    bool needs_room;
     uint64_t dead_segment; /* The segment that last received dead letters, or 0. */
 
     /* The measurement of the consumers' rate. */
@@ -131,6 +133,15 @@ struct pager_queue {
 struct window {
     uint64_t low_bytes;
     uint64_t high_bytes;
+};
+
+/* Levels of a queue's memory, in quarters of its limit for look-ahead. */
+enum look_ahead_level {
+    LOOK_AHEAD_AMPLE =
+        2, /* Below this level, blocked message keys have a read-ahead window. */
+    LOOK_AHEAD_CROWDED =
+        3, /* Above this level, they are paged out if a consumer is starved. */
+    LOOK_AHEAD_LIMIT = 4,
 };
 
 /* --- Shared state (pager.c) --- */
@@ -169,6 +180,15 @@ bool pager_has_consumers(const struct broker *b, const struct leader_queue *lq);
  * no resident message can be delivered to it. */
 bool pager_is_starved(const struct broker *b, const struct leader_queue *lq);
 
+/* Returns true if the queue's resident messages are below this level. */
+bool pager_is_below(const struct broker *b,
+                    const struct queue *q,
+                    enum look_ahead_level level);
+
+/* Returns the latest ready time of the messages that are paged out as ready ones. In an `ordered`
+ * queue, delay-secs does not change the order, so it needs no delay segments. */
+uint64_t pager_ready_until_ms(const struct broker *b, const struct queue *q);
+
 /* Returns true if the queue has memory left to page in more messages in search of
  * message keys that are not blocked, or of messages for a selective consumer. */
 bool pager_may_look_ahead(const struct broker *b, const struct queue *q);
@@ -187,14 +207,23 @@ void pager_read_ahead(struct broker *b,
 /* Pages out a bounded amount if that is necessary. Call it once in each iteration. */
 void page_out_tick(struct broker *b);
 
+/* Starts to page out the queue's blocked and delayed messages if they crowd out the look-ahead,
+ * even if the node is below its budget. Call it while a consumer is starved. */
+void page_out_make_room(struct broker *b, struct leader_queue *lq);
+
+enum selection_scope {
+    SELECT_ANY,
+    SELECT_DEEP, /* A large append to a stream that has more than the budget on disk. */
+    SELECT_BLOCKED, /* Delayed messages, or all messages that wait in a blocked message key. */
+};
+
 /* Selects about wanted_bytes of the queue's messages for page-out, and stores them in
- * *ret_selection. An append to an existing segment can be up to twice as large. If
- * is_deep_only is true, selects only a large append to a stream that already has more
- * than the budget on disk. Returns false if there is nothing to select. */
+ * *ret_selection. An append to an existing segment can be up to twice as large.
+ * Returns false if there is nothing to select. */
 bool selection_make(struct broker *b,
                     struct leader_queue *lq,
                     uint64_t wanted_bytes,
-                    bool is_deep_only,
+                    enum selection_scope scope,
                     struct selection *ret_selection);
 
 /* Frees a selection and sets its lq to NULL. */

@@ -345,6 +345,8 @@ examine(struct broker *b, struct selective *s, uint64_t *steps, bool *ret_is_fin
     const struct leader_queue *lq = s->consumer->lq;
     uint64_t now_ms = b->clock.time_ms;
     const struct backlog_segment *segment = first_segment(lq->queue, now_ms);
+    /* waiting_key_allows() charges its search of the delay segments directly. */
+    uint64_t begun_steps = work_turn_steps(b);
     for (const struct message *first = waiting_first(lq->queue); first != NULL;
          first = next_priority(first)) {
         struct search_cursor *cursor = &s->cursors[first->fields.priority];
@@ -352,7 +354,7 @@ examine(struct broker *b, struct selective *s, uint64_t *steps, bool *ret_is_fin
             first_unexamined(lq->queue, first->fields.priority, cursor);
         *steps += LOOKUP_STEPS;
         while (!ends_search(next, segment, now_ms)) {
-            if (*steps >= TURN_STEPS)
+            if (*steps + work_turn_steps(b) - begun_steps >= TURN_STEPS)
                 return NULL;
             struct message *m = next;
             next = pass(lq->searches, cursor, m);

@@ -29,8 +29,6 @@
 struct broker;
 struct tenant;
 
-/* The limit of a turn in which messages can be delivered or removed. */
-#define WORK_TURN_STEPS      (UINT64_C(1) << 20)
 /* The limit of the one turn of an iteration that encodes a snapshot. */
 #define WORK_SNAPSHOT_STEPS  (WORK_TURN_STEPS / 4)
 /* An upper bound on the operations by which one iteration can overdraw its budget. The largest is

@@ -155,6 +155,17 @@ budget_has_capacity(const struct thread_budget *s,
            s->pending_request_max;
 }
 
+/* Returns true if the tenant's clients may leave only a few replies unread.
+ * The threshold is far below the budget, because pending requests still add their replies, and
+ * growing buffers leave about their own size in free heap blocks. Small tenants are exempt. */
+static inline bool
+budget_has_much_output(const struct thread_budget *s, const struct budget_tenant *t)
+{
+    return t->output_bytes > s->pending_output_max / 64 &&
+           budget_load(s->pending_output_bytes, t->output_bytes) >
+               s->pending_output_max / 8;
+}
+
 /* Returns true if one of the tenant's connections waits for request memory. */
 static inline bool
 budget_is_waiting(const struct budget_tenant *t)

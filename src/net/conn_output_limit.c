@@ -7,6 +7,9 @@
  * others by spreading its output over many connections. Connections that have recently read
  * nothing are evicted first, which protects clients that are still reading.
  *
+ * Replies rarely get that far, because a client that does not read them is paused much earlier
+ * (budget_has_much_output()).
+ *
  * The limit counts memory and not output length. A message body that waits for many
  * connections is in memory only once. */
 #include "net/conn_steps.h"
@@ -19,13 +22,20 @@
 /* A connection that reads nothing for this long is evicted first. */
 #define STILL_MS      250
 
+/* Returns the memory of buffered input that the request budget does not cover. */
+static size_t
+unparsed_bytes(const struct conn *c)
+{
+    return c->reserved_bytes == 0 ? c->rest.capacity : 0;
+}
+
 void
 conn_update_output_bytes(struct conn *c)
 {
     size_t size = c->stream.state == NULL ? 0 : c->stream.stored_bytes;
     if (c->is_blocked && c->state != CONN_DEAD)
         size += BLOCKED_BYTES + output_memory_bytes(&c->stream.out) +
-                c->backlog.memory_bytes;
+                c->backlog.memory_bytes + unparsed_bytes(c);
     c->worker->budget.pending_output_bytes += size - c->output_bytes;
     c->tenant->output_bytes += size - c->output_bytes;
     c->output_bytes = size;
@@ -39,6 +49,8 @@ conn_drop_slow(struct conn *c, const char *reason)
                 (unsigned long long)c->stream.number, conn_pending_output_bytes(c),
                 reason);
     conn_drop(c, "reads too slowly");
+    /* The budget no longer counts the buffer, so it must not remain until the iteration ends. */
+    output_discard(&c->stream.out);
 }
 
 /* Selects the connections that may be evicted. */

@@ -38,6 +38,8 @@ stall(struct conn *c)
     c->is_stalled = true;
     c->stalled_ms = worker_now_ms(c->worker);
     conn_want_read(c, false);
+    if (c->is_blocked && c->state != CONN_DEAD)
+        conn_set_deadline(c);
 }
 
 static void
@@ -258,6 +260,8 @@ conn_read(struct conn *c)
             if (!conn_check_preauth(c))
                 conn_send_close(c, CLOSE_REASON_NO_MEMORY);
         }
+        if (c->is_blocked)
+            conn_update_output_bytes(c);
         if (end != NULL) {
             end_of_input(c, end);
             return;

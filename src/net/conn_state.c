@@ -31,6 +31,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "net/deliver.h"
 
 #include <assert.h>
@@ -45,6 +46,8 @@
 /* A connection that paused reading at a limit resumes when its usage has fallen to that
  * limit divided by this number. */
 #define DRAINED_FRACTION 2
+/* The limit on unread_bytes() while budget_has_much_output() is true. */
+#define UNREAD_MAX_BYTES (64u << 10)
 
 #define BIT(state) (1u << (state))
 static const unsigned allowed_from[CONN_STATE_COUNT] = {
@@ -173,13 +176,32 @@ message_deadline(const struct conn *c)
     return c->stream.partial.since_ms + secs * MS_A_SECOND;
 }
 
+/* Returns the size of the encoded and the expected replies. It excludes deliveries, which must not
+ * hold up a consumer's acks. The replies before the last delivery are few, because no delivery is
+ * encoded for a congested connection. */
+static size_t
+unread_bytes(const struct conn *c)
+{
+    return output_bytes_after_deliveries(&c->stream.out) + c->stream.expected_bytes;
+}
+
+static bool
+is_behind(const struct conn *c)
+{
+    return unread_bytes(c) > UNREAD_MAX_BYTES / DRAINED_FRACTION;
+}
+
 static uint64_t
 stuck_deadline(const struct conn *c)
 {
     if (c->is_broken)
         return c->ends_ms;
-    return c->is_blocked && is_half_full(c) ? c->last_write_ms + LIMIT_STUCK_WRITE_MS
-                                            : UINT64_MAX;
+    if (c->is_blocked && is_half_full(c))
+        return c->last_write_ms + LIMIT_STUCK_WRITE_MS;
+    /* Neither side reads, and each may be waiting for the other. */
+    if (c->is_blocked && c->is_stalled && is_behind(c))
+        return max_u64(c->last_write_ms, c->stalled_ms) + LIMIT_STUCK_WRITE_MS;
+    return UINT64_MAX;
 }
 
 static uint64_t
@@ -316,6 +338,12 @@ conn_is_over_limit(struct conn *c)
     size_t grown = conn_unsent_bytes(c) - conn_charged_bytes(c);
     size_t waiting = c->backlog.output_bytes;
     c->stream.expected_bytes_max = waiting < max ? max - waiting + grown : 0;
+    if (budget_has_much_output(&c->worker->budget, c->tenant)) {
+        size_t exempt =
+            conn_unsent_bytes(c) - output_bytes_after_deliveries(&c->stream.out);
+        c->stream.expected_bytes_max =
+            min_u64(c->stream.expected_bytes_max, UNREAD_MAX_BYTES + exempt);
+    }
     c->stream.pending_bytes_max = pending_end(c);
     return !stream_may_request(&c->stream);
 }
@@ -328,7 +356,8 @@ conn_is_drained(const struct conn *c)
            c->throttled_until_ms == 0 &&
            c->stream.pending_bytes <= c->window_bytes / DRAINED_FRACTION &&
            coming_bytes(c) <= conn_max_unsent_bytes(c) / 2 / DRAINED_FRACTION &&
-           is_within_budget(c);
+           is_within_budget(c) &&
+           !(budget_has_much_output(&c->worker->budget, c->tenant) && is_behind(c));
 }
 
 void

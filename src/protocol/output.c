@@ -22,6 +22,14 @@ output_fini(struct output *o)
     mem_free(o->marks.items);
 }
 
+void
+output_discard(struct output *o)
+{
+    o->base += o->data.size;
+    o->at = 0;
+    bytes_fini(&o->data);
+}
+
 struct bytes *
 output_begin(struct output *o)
 {
@@ -70,6 +78,14 @@ last_mark(const struct output *o)
 {
     return &o->marks
                 .items[(o->marks.first + o->marks.count - 1) & (o->marks.capacity - 1)];
+}
+
+size_t
+output_bytes_after_deliveries(const struct output *o)
+{
+    bool has_delivery = o->marks.count > 0 && !output_is_sent(o, last_mark(o)->end);
+    return has_delivery ? (size_t)(output_end(o) - last_mark(o)->end)
+                        : o->data.size - o->at;
 }
 
 bool

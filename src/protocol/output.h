@@ -70,6 +70,9 @@ struct output {
 /* Frees the output's buffers and releases any borrowed blob. */
 void output_fini(struct output *o);
 
+/* Frees the buffer of a connection that will send nothing more. output_end() does not change. */
+void output_discard(struct output *o);
+
 /* Returns the position after the last appended byte. Positions do not count borrowed
  * bytes. */
 static inline uint64_t
@@ -84,6 +87,9 @@ output_unsent_bytes(const struct output *o)
 {
     return o->data.size - o->at + (o->borrowed.end - o->borrowed.at);
 }
+
+/* Returns the number of unsent bytes that follow the last delivery, excluding borrowed bytes. */
+size_t output_bytes_after_deliveries(const struct output *o);
 
 /* Returns true if all bytes before the given position have been sent. */
 static inline bool

@@ -16,7 +16,8 @@
 /* A message body of at least this size counts as long. A connection may have to wait
  * for memory before it can copy such a body. */
 #define STREAM_LONG_BYTES        (3 * OUTPUT_RECORD_BYTES)
-/* The memory overhead that is charged for each request. */
+/* The memory that is charged for each request or batch entry, in addition to its payload and its
+ * struct request. It stands for the core thread's state until the reply. */
 #define STREAM_REQUEST_BYTES     256
 /* A reply that is expected to be at least this long needs a reservation in the output
  * budget before its request is sent: see stream_send_large_request(). */
@@ -218,7 +219,7 @@ stream_send_large_request(struct stream *s, struct rpc_msg *request, size_t repl
 static inline void
 stream_send_request(struct stream *s, struct request *r, size_t size, uint32_t expected)
 {
-    r->charged_bytes = (uint32_t)(size + STREAM_REQUEST_BYTES);
+    r->charged_bytes = (uint32_t)(size + sizeof *r + STREAM_REQUEST_BYTES);
     r->expected_bytes = expected;
     s->pending_requests++;
     s->pending_bytes += r->charged_bytes;

@@ -234,8 +234,9 @@ recount_queue(struct accounts *all, const struct queue *q)
     recount_messages(all, &q->messages);
     recount_messages(all, &q->dead);
     account_add(all, q->tenant->account, ACCOUNT_QUEUES, QUEUE_COST_BYTES);
-    account_add(all, q->tenant->account, ACCOUNT_SEGMENTS,
-                (q->segments.count + q->stats_segments.count) * SEGMENT_COST_BYTES);
+    for (const struct backlog_segment *g = backlog_file_after(q, 0); g != NULL;
+         g = backlog_file_after(q, g->id))
+        account_add(all, q->tenant->account, ACCOUNT_SEGMENTS, backlog_cost_bytes(g));
     account_add(all, q->tenant->account, ACCOUNT_SESSIONS,
                 q->counts.saved_sessions * SESSION_COST_BYTES);
     if (q->metadata != NULL)

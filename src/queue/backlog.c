@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "queue/backlog_internal.h"
+#include "queue/key_table.h"
 #include "queue/keys.h"
 #include "queue/tenant.h"
 #include "queue/waiting.h"
@@ -110,7 +111,7 @@ backlog_fini(struct queue *q)
         if (!backlog_is_stats(g))
             charges_apply(q->accounts, g->charges, ACCOUNT_BACKLOG, UINT64_MAX);
         account_add(q->accounts, q->tenant->account, ACCOUNT_SEGMENTS,
-                    -(uint64_t)SEGMENT_COST_BYTES);
+                    -backlog_cost_bytes(g));
         backlog_segment_put(g);
     }
 }
@@ -121,6 +122,7 @@ backlog_segment_put(struct backlog_segment *g)
     if (g == NULL || --g->refs > 0)
         return;
     mem_free(g->charges);
+    blob_put(g->key_table);
     mem_free(g);
 }
 
@@ -190,10 +192,12 @@ backlog_swap(struct state *s,
         charges_apply(&s->accounts, now->charges, ACCOUNT_BACKLOG, 1);
     }
     account_add(&s->accounts, q->tenant->account, ACCOUNT_SEGMENTS,
-                (uint64_t)((now != NULL) - (old != NULL)) * SEGMENT_COST_BYTES);
+                backlog_cost_bytes(now) - backlog_cost_bytes(old));
     const struct backlog_segment *changed = now != NULL ? now : old;
     if (changed != NULL && changed->stream.key_size > 0)
         keys_segment_changed(q, backlog_stream_key(&changed->stream));
+    if (now == NULL && backlog_key_table_bytes(old) > 0)
+        keys_delay_segment_removed(q, old->id);
 }
 
 /* --- Lookups --- */
@@ -296,6 +300,19 @@ backlog_is_same_stream(const struct backlog_stream *a, const struct backlog_stre
            slice_equal(backlog_stream_key(a), backlog_stream_key(b));
 }
 
+bool
+backlog_is_delay_stream(const struct queue *q, const struct backlog_stream *stream)
+{
+    return keys_keep_order(q) && stream->kind == BACKLOG_WAITING &&
+           stream->key_size == 0;
+}
+
+uint64_t
+backlog_cost_bytes(const struct backlog_segment *g)
+{
+    return g == NULL ? 0 : SEGMENT_COST_BYTES + backlog_key_table_bytes(g);
+}
+
 static enum backlog_kind
 waiting_kind(const struct queue *q)
 {
@@ -322,7 +339,7 @@ backlog_stream_fits(const struct queue *q, const struct backlog_stream *stream)
 {
     if (q->topic != NULL || q->is_dedicated)
         return false;
-    return stream->kind == BACKLOG_DEAD ||
+    return stream->kind == BACKLOG_DEAD || backlog_is_delay_stream(q, stream) ||
            (stream->kind == waiting_kind(q) &&
             (stream->key_size == 0 || keys_are_used(q)));
 }
@@ -439,15 +456,19 @@ backlog_may_contain(const struct queue *q, const struct uuid *id)
 
 /* --- The dispatch rule --- */
 
-struct backlog_segment *
-backlog_first_due(const struct queue *q, struct slice key, uint64_t now_ms)
+static inline struct backlog_segment *
+first_due(const struct queue *q,
+          enum backlog_kind kind,
+          struct slice key,
+          uint64_t now_ms)
 {
-    struct stream_key wanted = {(uint8_t)waiting_kind(q), 0, key};
-    /* An empty key selects the shared segments, which may contain any message keys.
-     * They are at the start of the tree, so no search is needed. */
-    struct backlog_segment *g = stream_segment_of(
-        key.size == 0 ? tree_first(&q->streams)
-                      : tree_lower(&q->streams, &wanted, false, compare_with_stream));
+    struct stream_key wanted = {(uint8_t)kind, 0, key};
+    /* The segments without a key are normally at the start of the tree, so that no search is
+     * needed. */
+    struct backlog_segment *g = stream_segment_of(tree_first(&q->streams));
+    if (g != NULL && (key.size > 0 || g->stream.kind < kind))
+        g = stream_segment_of(
+            tree_lower(&q->streams, &wanted, false, compare_with_stream));
     /* The loop visits the first segment of each priority. */
     while (g != NULL && g->stream.kind == wanted.kind &&
            slice_equal(backlog_stream_key(&g->stream), key)) {
@@ -455,6 +476,32 @@ backlog_first_due(const struct queue *q, struct slice key, uint64_t now_ms)
             return g;
         g = backlog_from_stream(q, &g->stream, true);
     }
+    return NULL;
+}
+
+struct backlog_segment *
+backlog_first_due(const struct queue *q, struct slice key, uint64_t now_ms)
+{
+    return first_due(q, waiting_kind(q), key, now_ms);
+}
+
+struct backlog_segment *
+backlog_first_due_delay(const struct queue *q, uint64_t now_ms)
+{
+    return keys_keep_order(q) ? first_due(q, BACKLOG_WAITING, slice_of(NULL, 0), now_ms)
+                              : NULL;
+}
+
+const struct backlog_segment *
+backlog_delay_before(const struct queue *q, struct slice key, uint64_t order)
+{
+    const struct backlog_segment *g = stream_segment_of(tree_first(&q->streams));
+    if (g == NULL || g->key_table == NULL || key.size == 0)
+        return NULL;
+    uint64_t hash = key_table_hash(key);
+    for (; g != NULL && g->key_table != NULL; g = backlog_next_in_order(g))
+        if (key_table_has_earlier(g, hash, order, q->work_steps))
+            return g;
     return NULL;
 }
 

@@ -21,6 +21,10 @@
  * never do. The rule needs only the manifest, so it is correct whatever the leader has
  * paged out or in.
  *
+ * An `ordered` queue keeps delayed messages in delay segments, which have the kind
+ * BACKLOG_WAITING and may contain any keys. Whether it is due or not, a delay segment holds
+ * back exactly the messages that follow one of its own in the same key (queue/key_table.h).
+ *
  * A statistics segment (BACKLOG_STATS) contains blocks of rows (queue/stats_history.h), each as
  * the body of a stored message whose times are those of the STATS_SEAL record. Its file is
  * written, repaired, backed up and deleted like the others. It is never paged in, and it is in
@@ -120,6 +124,8 @@ struct backlog_segment {
     uint32_t count;
     /* The bytes that each account has in the file (queue/account.h). The entry owns the table. */
     struct charges *charges;
+    /* A reference to the key table if this is a delay segment, and otherwise NULL. */
+    struct blob *key_table;
     struct backlog_front front;
     uint64_t last_ready_ms; /* The ready time and order number of the last message. */
     uint64_t last_order;
@@ -242,6 +248,20 @@ backlog_stream_key(const struct backlog_stream *stream)
     return slice_of(stream->key, stream->key_size);
 }
 
+/* Returns true if the queue's segments of this stream are delay segments. */
+bool backlog_is_delay_stream(const struct queue *q,
+                             const struct backlog_stream *stream);
+
+/* Returns the size of the segment's key table, or 0 if g is NULL or has none. */
+static inline uint32_t
+backlog_key_table_bytes(const struct backlog_segment *g)
+{
+    return g == NULL || g->key_table == NULL ? 0 : g->key_table->size;
+}
+
+/* Returns the memory that is charged for a manifest entry, or 0 if g is NULL. */
+uint64_t backlog_cost_bytes(const struct backlog_segment *g);
+
 /* Returns true if both streams have the same kind, priority and message key. */
 bool backlog_is_same_stream(const struct backlog_stream *a,
                             const struct backlog_stream *b);
@@ -282,9 +302,17 @@ bool backlog_may_contain(const struct queue *q, const struct uuid *id);
 /* Returns the segment that must be paged in first to deliver waiting messages at
  * now_ms, or NULL if no segment blocks a delivery at that time. Considers only the
  * segments that are dedicated to the message key `key`. If `key` is empty, considers
- * only the shared segments, which may contain any keys. */
+ * only the shared segments, which may contain any keys. Ignores delay segments. */
 struct backlog_segment *
 backlog_first_due(const struct queue *q, struct slice key, uint64_t now_ms);
+
+/* Returns the most urgent delay segment whose front is due at now_ms, or NULL. */
+struct backlog_segment *backlog_first_due_delay(const struct queue *q, uint64_t now_ms);
+
+/* Returns a delay segment that contains a message with this key and a lower order number, or NULL.
+ * Takes one binary search for each delay segment of the queue. */
+const struct backlog_segment *
+backlog_delay_before(const struct queue *q, struct slice key, uint64_t order);
 
 /* Returns true if the segment's first remaining message (g->front) sorts before the
  * waiting message m. Returns false if g is NULL. */

@@ -20,7 +20,7 @@
 
 enum backlog_kind {
     /* Waiting messages of one priority, sorted by ready time and then by order number.
-     * They may be ready or delayed. */
+     * They may be ready or delayed. In an `ordered` queue, these are the delay segments. */
     BACKLOG_WAITING,
     /* Waiting messages of any priority in a queue whose key-mode is `ordered`, sorted by
      * order number. */

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "queue/digest.h"
 #include "queue/index.h"
+#include "queue/key_table.h"
 
 #include <string.h>
 
@@ -227,6 +228,10 @@ snapshot_backlog_put(struct bytes *out, const struct backlog_segment *g)
         bytes_put_u64(out, g->samples[i].ready_ms);
     }
     charges_encode(out, g->charges);
+    if (g->key_table != NULL) {
+        bytes_put_u32(out, g->key_table->size);
+        bytes_put_slice(out, blob_slice(g->key_table));
+    }
     bytes_put(out, g->gone, g->gone_bytes);
 }
 
@@ -270,6 +275,20 @@ snapshot_backlog_get_fields(struct reader *r, struct backlog_segment *ret_segmen
     return !r->bad && g->size_bytes > 0 && g->size_bytes <= SEGMENT_MAX_BYTES;
 }
 
+static enum status
+get_key_table(struct reader *r, struct backlog_segment *g)
+{
+    struct slice table = read_slice(r, read_u32(r));
+    if (r->bad || !key_table_is_valid(table, g->count))
+        return ST_CORRUPT;
+    g->key_table = blob_try_new(table.size);
+    if (g->key_table == NULL)
+        return ST_NOMEM;
+    if (table.size > 0)
+        memcpy(g->key_table->data, table.data, table.size);
+    return ST_OK;
+}
+
 enum status
 snapshot_backlog_get(struct state *s, struct reader *r, uint64_t *digest)
 {
@@ -282,11 +301,15 @@ snapshot_backlog_get(struct state *s, struct reader *r, uint64_t *digest)
     fields.charges = charges_decode(r, fields.size_bytes);
     if (r->bad)
         return ST_CORRUPT;
+    enum status st =
+        backlog_is_delay_stream(q, &fields.stream) ? get_key_table(r, &fields) : ST_OK;
     fields.gone_bytes = (uint32_t)reader_left(r);
-    struct backlog_segment *g = mem_try_calloc(1, sizeof *g + fields.gone_bytes);
+    struct backlog_segment *g =
+        st != ST_OK ? NULL : mem_try_calloc(1, sizeof *g + fields.gone_bytes);
     if (g == NULL) {
         mem_free(fields.charges);
-        return ST_NOMEM;
+        blob_put(fields.key_table);
+        return st != ST_OK ? st : ST_NOMEM;
     }
     memcpy(g, &fields, sizeof fields);
     read_copy(r, g->gone, g->gone_bytes);

@@ -11,9 +11,12 @@
 #include "queue/backlog_internal.h"
 #include "queue/envelope.h"
 #include "queue/import.h"
+#include "queue/key_table.h"
+#include "queue/keys.h"
 #include "queue/move.h"
 #include "queue/snapshot_write.h"
 #include "queue/undo_records.h"
+#include "queue/work_steps.h"
 
 #include <assert.h>
 #include <string.h>
@@ -47,6 +50,7 @@ copy_segment(const struct backlog_segment *g, uint32_t gone_bytes)
     copy->in_segments = copy->in_streams = (struct tree_node){0};
     copy->refs = 1;
     copy->charges = charges_copy(g->charges);
+    copy->key_table = g->key_table == NULL ? NULL : blob_get(g->key_table);
     copy->gone_bytes = gone_bytes;
     return copy;
 }
@@ -325,6 +329,22 @@ check_page_out(const struct queue *q,
                                            : NULL;
 }
 
+/* Adds the record's messages to the key table of g. Call it before they are appended. */
+static void
+extend_key_table(const struct queue *q,
+                 const struct record_page_out *page,
+                 struct backlog_segment *g)
+{
+    struct bytes rows = {0};
+    struct blob *old = g->key_table;
+    for (uint32_t i = 0; i < page->ids.size / UUID_SIZE; i++)
+        key_table_put_row(&rows, listed_message(q, page, i), g->count + i);
+    g->key_table = key_table_merge(old, &rows);
+    *q->work_steps += g->key_table->size / (4 * WORK_STEP_BYTES);
+    blob_put(old);
+    bytes_fini(&rows);
+}
+
 /* Runs the first phase of a page-out. Returns a static description of a mismatch, or NULL. The
  * caller must install or discard *update in either case. */
 static const char *
@@ -343,6 +363,8 @@ prepare_page_out(const struct queue *q,
     update->now = copy_segment(base, base->gone_bytes);
     update->appended = blob_new(max_bytes);
     update->appended->size = 0;
+    if (backlog_is_delay_stream(q, &page->stream))
+        extend_key_table(q, page, update->now);
 
     struct bytes scratch = {0};
     size_t count = page->ids.size / UUID_SIZE;
@@ -575,7 +597,9 @@ backlog_page_in(struct state *s,
     install(s, q, &update);
     while (stored_message_next(&rest, page->segment, &stored) == ST_OK) {
         struct message *m = backlog_make_resident(s, q, &stored);
-        if (m != NULL && resident_cb != NULL)
+        if (m == NULL) /* The discarded copy may have held its key back. */
+            keys_segment_changed(q, stored.key);
+        else if (resident_cb != NULL)
             resident_cb(ctx, m);
     }
 }

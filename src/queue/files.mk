@@ -21,6 +21,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/format_version.c src/queue/format_version.h \
 	src/queue/import.c src/queue/import.h \
 	src/queue/index.c src/queue/index.h \
+	src/queue/key_table.c src/queue/key_table.h \
 	src/queue/keys.c src/queue/keys.h \
 	src/queue/leased.c src/queue/leased.h \
 	src/queue/login.h \

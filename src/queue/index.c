@@ -459,6 +459,7 @@ index_add_queue(struct state *s, struct queue *q)
     q->is_deleted = false;
     update_dead_sources(s, q);
     q->accounts = &s->accounts;
+    q->work_steps = &s->work_steps;
     q->all_bytes = &s->messages_bytes;
     q->dedicated_bytes = &s->dedicated_bytes;
     subscriptions_connect(s, q, true);

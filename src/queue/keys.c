@@ -20,6 +20,7 @@
 #include "base/mem.h"
 #include "queue/backlog.h"
 #include "queue/waiting.h"
+#include "queue/work_steps.h"
 
 #include <assert.h>
 #include <string.h>
@@ -33,7 +34,10 @@ struct keys {
     /* If key-mode is `ordered`, the sub-queues in the state SUBQUEUE_PARKED, sorted by
      * the order number of their first message. */
     struct tree parked;
+    /* The sub-queues in the state SUBQUEUE_HELD, sorted by held_by. */
+    struct tree held;
     uint64_t members;
+    bool is_interrupted; /* See keys_search_is_interrupted(). */
 };
 
 struct sort_key {
@@ -56,12 +60,16 @@ enum subqueue_state {
     /* An earlier message is paged out in a segment that contains only this message key.
      * The sub-queue is in no tree. */
     SUBQUEUE_PAGED,
+    /* An earlier message is in a delay segment. The sub-queue is in the `held` tree until
+     * that message is paged in, which changes the sort key, or the segment is removed. */
+    SUBQUEUE_HELD,
 };
 
 struct subqueue {
     struct subqueue *next; /* The next sub-queue of the same key. */
     enum subqueue_state state;
-    struct tree_node in_eligible; /* The node in the `eligible` or the `parked` tree. */
+    struct tree_node in_eligible; /* The node in the tree for that state. */
+    uint64_t held_by;             /* The id of the delay segment in SUBQUEUE_HELD. */
     /* The values that determine the sub-queue's position in those trees. Valid unless the state
      * is SUBQUEUE_BLOCKED. */
     struct sort_key sort_key;
@@ -180,6 +188,19 @@ compare_parked(const struct tree_node *x, const struct tree_node *y)
 }
 
 static int
+compare_with_segment(const void *segment, const struct tree_node *node)
+{
+    return compare_u64(*(const uint64_t *)segment, subqueue_of(node)->held_by);
+}
+
+static int
+compare_held(const struct tree_node *a, const struct tree_node *b)
+{
+    int order = compare_with_segment(&subqueue_of(a)->held_by, b);
+    return order != 0 ? order : compare_parked(a, b);
+}
+
+static int
 compare_with_rank(const void *rank, const struct tree_node *node)
 {
     return compare_u64(*(const uint64_t *)rank, subqueue_of(node)->sort_key.rank);
@@ -272,11 +293,15 @@ set_state(struct keys *keys, struct subqueue *subqueue, enum subqueue_state stat
         tree_remove(&keys->eligible, &subqueue->in_eligible);
     else if (subqueue->state == SUBQUEUE_PARKED)
         tree_remove(&keys->parked, &subqueue->in_eligible);
+    else if (subqueue->state == SUBQUEUE_HELD)
+        tree_remove(&keys->held, &subqueue->in_eligible);
     subqueue->state = state;
     if (state == SUBQUEUE_ELIGIBLE)
         tree_insert(&keys->eligible, &subqueue->in_eligible);
     else if (state == SUBQUEUE_PARKED)
         tree_insert(&keys->parked, &subqueue->in_eligible);
+    else if (state == SUBQUEUE_HELD)
+        tree_insert(&keys->held, &subqueue->in_eligible);
 }
 
 static void
@@ -381,6 +406,7 @@ keys_of(struct queue *q)
         map_init(&q->keys->by_name);
         tree_init(&q->keys->eligible, compare_subqueues);
         tree_init(&q->keys->parked, compare_parked);
+        tree_init(&q->keys->held, compare_held);
     }
     assert((q->keys->mode == mode || q->keys->by_name.count == 0) &&
            "key-mode can change only while the queue is empty");
@@ -450,10 +476,24 @@ keys_segment_changed(struct queue *q, struct slice key)
         q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
     for (struct subqueue *subqueue = group == NULL ? NULL : group->subqueues;
          subqueue != NULL; subqueue = subqueue->next) {
-        if (subqueue->state == SUBQUEUE_PAGED)
+        if (subqueue->state == SUBQUEUE_PAGED || subqueue->state == SUBQUEUE_HELD)
             set_state(q->keys, subqueue, SUBQUEUE_ELIGIBLE);
         report_first(q, subqueue);
     }
+}
+
+void
+keys_delay_segment_removed(struct queue *q, uint64_t segment)
+{
+    struct tree_node *node;
+    while (q->keys != NULL &&
+           (node = tree_find(&q->keys->held, &segment, compare_with_segment)) != NULL) {
+        set_state(q->keys, subqueue_of(node), SUBQUEUE_ELIGIBLE);
+        *q->work_steps += WORK_VISIT_STEPS;
+    }
+    /* A selective consumer may have skipped keys that keys_ready() has not visited. */
+    if (q->waiting_changes != NULL)
+        waiting_report_all(q->waiting_changes);
 }
 
 static void
@@ -499,6 +539,20 @@ is_behind_key_segment(const struct queue *q, const struct message *m, uint64_t n
            backlog_precedes(backlog_first_due(q, message_key(m), now_ms), m);
 }
 
+/* Returns a delay segment with an earlier message of m's key, or NULL. */
+static const struct backlog_segment *
+delay_before(const struct queue *q, const struct message *m)
+{
+    return q->counts.paged == 0 ? NULL
+                                : backlog_delay_before(q, message_key(m), m->order);
+}
+
+static bool
+is_behind_own_key(const struct queue *q, const struct message *m, uint64_t now_ms)
+{
+    return is_behind_key_segment(q, m, now_ms) || delay_before(q, m) != NULL;
+}
+
 /* Among the shared segments, which may contain any message keys, returns the one that
  * must be paged in first at now_ms. Returns NULL if none of them blocks a delivery. */
 static const struct backlog_segment *
@@ -535,6 +589,7 @@ keys_ready(const struct queue *q, uint64_t now_ms)
     const struct tree *eligible = &q->keys->eligible;
     const struct backlog_segment *shared = first_shared_segment(q, now_ms);
     unpark(q->keys, shared);
+    q->keys->is_interrupted = false;
     const struct tree_node *node = tree_first(eligible);
     while (node != NULL) {
         struct subqueue *subqueue = subqueue_of(node);
@@ -545,13 +600,29 @@ keys_ready(const struct queue *q, uint64_t now_ms)
                 tree_lower(eligible, &subqueue->sort_key.rank, true, compare_with_rank);
             continue;
         }
-        if (!is_behind_shared && !is_behind_key_segment(q, m, now_ms))
-            return m;
+        enum subqueue_state state = is_behind_shared ? SUBQUEUE_PARKED : SUBQUEUE_PAGED;
+        if (!is_behind_shared && !is_behind_key_segment(q, m, now_ms)) {
+            const struct backlog_segment *delay = delay_before(q, m);
+            if (delay == NULL)
+                return m;
+            subqueue->held_by = delay->id;
+            state = SUBQUEUE_HELD;
+        }
         node = tree_next(node);
-        set_state(q->keys, subqueue,
-                  is_behind_shared ? SUBQUEUE_PARKED : SUBQUEUE_PAGED);
+        set_state(q->keys, subqueue, state);
+        *q->work_steps += WORK_VISIT_STEPS;
+        if (state == SUBQUEUE_HELD && *q->work_steps >= WORK_TURN_STEPS) {
+            q->keys->is_interrupted = true;
+            break;
+        }
     }
     return NULL;
+}
+
+bool
+keys_search_is_interrupted(const struct queue *q)
+{
+    return q->keys != NULL && q->keys->is_interrupted && q->keys->eligible.count > 0;
 }
 
 struct message *
@@ -565,7 +636,7 @@ keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now
     if (beside == NULL || beside->state != MESSAGE_WAITING || beside->ready_ms > now_ms)
         return NULL;
     bool is_behind_shared = backlog_precedes(first_shared_segment(q, now_ms), beside);
-    return is_behind_shared || is_behind_key_segment(q, beside, now_ms) ? NULL : beside;
+    return is_behind_shared || is_behind_own_key(q, beside, now_ms) ? NULL : beside;
 }
 
 bool
@@ -573,7 +644,7 @@ keys_is_next(const struct message *m, uint64_t now_ms)
 {
     const struct subqueue *subqueue = *find_subqueue(m->queue->keys, m->key, m);
     return subqueue->state != SUBQUEUE_BLOCKED && first_of(subqueue) == m &&
-           !is_behind_key_segment(m->queue, m, now_ms);
+           !is_behind_own_key(m->queue, m, now_ms);
 }
 
 struct message *
@@ -614,6 +685,23 @@ bool
 keys_is_resident(const struct queue *q, struct slice key)
 {
     return q->keys != NULL && find_key(q->keys, (struct name){false, key}) != NULL;
+}
+
+bool
+keys_is_blocked(const struct queue *q,
+                struct slice key,
+                uint64_t order,
+                uint64_t now_ms)
+{
+    const struct message_key_group *group =
+        q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
+    if (!keys_keep_order(q))
+        return group != NULL && !has_capacity(q, group);
+    const struct message *first = group == NULL ? NULL : first_of(group->subqueues);
+    if (first != NULL && first->order < order &&
+        (first->state != MESSAGE_WAITING || first->ready_ms > now_ms))
+        return true;
+    return backlog_delay_before(q, key, order) != NULL;
 }
 
 const struct tree *
@@ -665,7 +753,8 @@ keys_check(const struct queue *q)
                    : "the key index should be empty";
     if (q->keys == NULL || q->keys->mode != q->settings[SETTING_KEY_MODE])
         return "the key index does not match key-mode";
-    if (!tree_check(&q->keys->eligible) || !tree_check(&q->keys->parked))
+    if (!tree_check(&q->keys->eligible) || !tree_check(&q->keys->parked) ||
+        !tree_check(&q->keys->held))
         return "the tree of eligible sub-queues is corrupt";
     struct tree_node *n = tree_first(&q->messages);
     for (; n != NULL && fault == NULL; n = tree_next(n)) {

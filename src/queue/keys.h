@@ -14,7 +14,8 @@
  * automatically. Each update is O(log n). A queue that does not use keys has no index.
  * The mode can change only while the queue is empty.
  *
- * Only src/queue, the pager, broker/failures.c and broker/selective_rules.c use this header. Other code uses queue/waiting.h. */
+ * Only src/queue, the pager, broker/dispatch.c, broker/failures.c and broker/selective_rules.c use this header.
+ * Other code uses queue/waiting.h. */
 #ifndef HF_QUEUE_KEYS_H
 #define HF_QUEUE_KEYS_H
 
@@ -50,12 +51,21 @@ void keys_limit_changed(struct queue *q);
  * (queue/backlog.h) was created, changed or removed. */
 void keys_segment_changed(struct queue *q, struct slice key);
 
+/* Releases the message keys that waited for the delay segment with this id. */
+void keys_delay_segment_removed(struct queue *q, uint64_t segment);
+
 /* Frees a message key index without accessing its messages. `keys` may be NULL. */
 void keys_free(struct keys *keys);
 
 /* Returns the next message to deliver at now_ms, or NULL if no message is
- * deliverable. The call may reorganize the index, but that never changes a later result. */
+ * deliverable. The call may reorganize the index, but that never changes a later result.
+ * Also returns NULL if the turn (broker/work.h) ends while the search skips keys that wait for delay
+ * segments. The next call continues that search. */
 struct message *keys_ready(const struct queue *q, uint64_t now_ms);
+
+/* Returns true if the last keys_ready() returned NULL only because its turn had ended. */
+bool keys_search_is_interrupted(const struct queue *q);
+
 /* Supports receive replies with several messages. If key-mode is `ordered`, returns the
  * next message with the same key as m if it is ready, and otherwise NULL. m must have
  * just been added to such a reply, and the returned message may be delivered only in
@@ -82,6 +92,13 @@ bool keys_have_capacity(const struct message *m);
 
 /* Returns true if a resident message that is waiting or in flight has this message key. */
 bool keys_is_resident(const struct queue *q, struct slice key);
+
+/* Returns true if a message with this key and order number cannot be delivered until an in-flight
+ * message is settled or the delay of an earlier message ends. */
+bool keys_is_blocked(const struct queue *q,
+                     struct slice key,
+                     uint64_t order,
+                     uint64_t now_ms);
 
 /* Returns the resident messages with this message key and priority in delivery order, or
  * NULL if there are none. The tree contains waiting messages. If key-mode is `ordered`, it

@@ -325,6 +325,7 @@ struct queue {
     uint64_t *all_bytes;
     uint64_t *dedicated_bytes;  /* Points to state->dedicated_bytes. */
     struct accounts *accounts;  /* Points to state->accounts. */
+    uint64_t *work_steps;       /* Points to state->work_steps. */
     struct queue_totals totals; /* The counters for metrics. Leader only. */
     struct stats_history *stats;
     struct stats_history *usage;

@@ -20,7 +20,7 @@ void waiting_remove(struct queue *q, struct message *m);
  * as m, which is not yet in the queue. These three must be unique together. */
 bool waiting_is_taken(const struct queue *q, const struct message *m);
 
-/* Returns the next message to deliver at now_ms, or NULL. */
+/* Returns the next message to deliver at now_ms, or NULL. See also keys_search_is_interrupted(). */
 struct message *waiting_ready(const struct queue *q, uint64_t now_ms);
 /* Works like waiting_ready(), but for a receive request whose reply contains several
  * messages. m is the last message added to that reply, or NULL. If key-mode is

@@ -16,4 +16,7 @@
 /* Logging, encoding or decoding this many bytes is one step. */
 #define WORK_STEP_BYTES     2
 
+/* The limit of a turn in which messages can be delivered or removed. */
+#define WORK_TURN_STEPS (UINT64_C(1) << 20)
+
 #endif

@@ -68,6 +68,17 @@ test("a deleted queue returns with its settings, passwords, order, dead letters 
   assert.equal((await t.show("orders")).delayed, 1);
 });
 
+test("an ordered queue keeps its order although its delayed messages are stored by ready time", async () => {
+  await t.json("queue create timed key-mode=ordered");
+  const sent = numbered(200).map((m, i) => ({ ...m, delay: 4 - i % 4 }));
+  await t.publish("timed", sent);
+  const file = await backup();
+  assert.deepEqual(byKey(await t.consume("timed", sent.length)), byKey(sent));
+  await t.json("queue delete timed --yes");
+  await t.json(`queue restore timed ${file}`);
+  assert.deepEqual(byKey(await t.consume("timed", sent.length)), byKey(sent));
+});
+
 test("an import is closed to clients, ignores repeated data, continues after a failover, and can be cancelled", async () => {
   await t.json("queue create jobs");
   await t.publish("jobs", numbered(200));

@@ -144,6 +144,7 @@ enum broken {
     BROKEN_EVICT,
     BROKEN_SHARED_RULE,
     BROKEN_KEY_RULE,
+    BROKEN_DELAY_RULE,
 
     /* The transparent failover mutants, which tests/sim/mutant.c describes. */
     BROKEN_LOGGED_REPLY,

@@ -105,6 +105,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=selective_set_selector,--wrap=selective_exclude,--wrap=selective_restore_groups \
 	-Wl,--wrap=waiting_report_all \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=publish_one \
+	-Wl,--wrap=backlog_delay_before \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=snapshot_begin,--wrap=snapshot_step,--wrap=snapshot_next,--wrap=snapshot_touch_session \
 	-Wl,--wrap=stats_block_new \

@@ -435,6 +435,9 @@ static const struct mutant mutants[] = {
     {.name = "seal-omits-row",
      .what = "a block of statistics lacks its first row",
      .broken = BROKEN_STATS_SEAL},
+    {.name = "no-delay-rule",
+     .what = "a delay segment of an ordered queue holds no resident messages back",
+     .broken = BROKEN_DELAY_RULE},
     /* The mutants of the memory admission. */
     {.name = "unadmitted-publish",
      .what = "messages are stored although memory is exhausted",

@@ -7,6 +7,7 @@
 #include "replica/internal.h"
 #include "store/internal.h"
 
+WRAPPED(backlog_delay_before);
 WRAPPED(backlog_precedes);
 WRAPPED(batch_begin);
 WRAPPED(broker_lead);
@@ -22,6 +23,14 @@ __wrap_backlog_precedes(const struct backlog_segment *g, const struct message *m
         mutant_breaks(g->stream.key_size == 0 ? BROKEN_SHARED_RULE : BROKEN_KEY_RULE))
         return false;
     return __real_backlog_precedes(g, m);
+}
+
+const struct backlog_segment *
+__wrap_backlog_delay_before(const struct queue *q, struct slice key, uint64_t order)
+{
+    return mutant_breaks(BROKEN_DELAY_RULE)
+               ? NULL
+               : __real_backlog_delay_before(q, key, order);
 }
 
 static bool is_paging_in;

@@ -83,12 +83,25 @@ copy_message(const struct message *m)
     return copy;
 }
 
+/* The delay segments of an ordered queue are sorted like the segments of other queues. */
+static bool
+is_sorted(uint8_t kind, const struct message *last, const struct message *m)
+{
+    if (kind == BACKLOG_WAITING && last->fields.priority == m->fields.priority &&
+        last->ready_ms != m->ready_ms)
+        return last->ready_ms < m->ready_ms;
+    return order_precedes(m->queue, last, m);
+}
+
 static void
-add_message(struct sim *s, struct model_segment *g, const struct message *m)
+add_message(struct sim *s,
+            struct model_segment *g,
+            uint8_t kind,
+            const struct message *m)
 {
     const struct message *last =
         g->count == 0 ? NULL : &g->messages[g->count - 1].message;
-    if (last != NULL && m->state != MESSAGE_DEAD && !order_precedes(m->queue, last, m))
+    if (last != NULL && m->state != MESSAGE_DEAD && !is_sorted(kind, last, m))
         sim_violation(s, "sorted: segment %" PRIu64 " is not in delivery order", g->id);
     uint32_t offset = (uint32_t)g->bytes.size;
     (void)stored_message_put(&g->bytes, m, g->id, offset, g->count);
@@ -122,7 +135,7 @@ __wrap_backlog_page_out(struct state *state,
         struct uuid id;
         memcpy(id.b, page->ids.data + at, UUID_SIZE);
         const struct message *m = queue_message(q, &id);
-        add_message(s, g, m);
+        add_message(s, g, page->stream.kind, m);
         if (page->stream.key_size == 0)
             deep_check_shared(s, state, m);
     }

@@ -31,7 +31,8 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_filter_work.c \
 	tests/unit/broker/test_publish_rate.c \
 	tests/unit/broker/test_nodes.c \
-	tests/unit/broker/test_paging.c \
+	tests/unit/broker/test_paging.c tests/unit/broker/test_paging_keys.c \
+	tests/unit/broker/paging_helpers.c tests/unit/broker/paging_helpers.h \
 	tests/unit/broker/test_rpc.c \
 	tests/unit/broker/test_metadata.c \
 	tests/unit/broker/test_queues.c \

@@ -32,6 +32,7 @@ Suite *suite_producer(void);
 Suite *suite_filter_work(void);
 Suite *suite_publish_rate(void);
 Suite *suite_paging(void);
+Suite *suite_paging_keys(void);
 Suite *suite_rpc(void);
 Suite *suite_metadata(void);
 Suite *suite_queues(void);

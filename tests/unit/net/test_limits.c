@@ -358,6 +358,37 @@ START_TEST(connection_ids_wrap_within_their_thread_and_skip_open_connections)
 }
 END_TEST
 
+START_TEST(unread_replies_pause_and_drop_a_client_but_deliveries_do_not)
+{
+    static const uint8_t frame[100000];
+    static struct net_shared shared;
+    static struct cached_queue queue = {.max_write_queue_bytes = 4u << 20};
+    struct bytes spare = {0};
+    struct worker worker = {.shared = &shared};
+    struct conn c = {.worker = &worker, .queue = &queue, .window_bytes = 1000};
+    c.tenant = &worker.budget.unauthenticated;
+    c.tenant->output_bytes = worker.budget.pending_output_bytes = 1u << 20;
+    c.state = CONN_OPEN;
+    c.is_blocked = c.is_stalled = true;
+    c.stalled_ms = 1000;
+    c.stream.due_ms = UINT64_MAX;
+    c.stream.out.spare = &spare;
+
+    bytes_put(output_begin_delivery(&c.stream.out), frame, sizeof frame);
+    output_end_delivery(&c.stream.out, NULL, sizeof frame);
+    ck_assert(!conn_is_over_limit(&c) && conn_is_drained(&c));
+    ck_assert_int_eq(conn_next_due(&c, 1000 + LIMIT_STUCK_WRITE_MS), CONN_DUE_NOTHING);
+
+    bytes_put(output_begin(&c.stream.out), frame, sizeof frame);
+    ck_assert(conn_is_over_limit(&c) && !conn_is_drained(&c));
+    ck_assert_int_eq(conn_next_due(&c, 999 + LIMIT_STUCK_WRITE_MS), CONN_DUE_NOTHING);
+    ck_assert_int_eq(conn_next_due(&c, 1000 + LIMIT_STUCK_WRITE_MS), CONN_DUE_STUCK);
+    c.last_write_ms = 2000; /* The client has read something. */
+    ck_assert_int_eq(conn_next_due(&c, 1000 + LIMIT_STUCK_WRITE_MS), CONN_DUE_NOTHING);
+    output_fini(&c.stream.out);
+}
+END_TEST
+
 Suite *
 suite_limits(void)
 {
@@ -382,6 +413,7 @@ suite_limits(void)
     tcase_add_test(t, new_size_limit_applies_to_open_connections);
     tcase_add_test(t, invalid_frames_close_with_the_matching_code);
     tcase_add_test(t, invalid_compressed_data_closes_with_1011);
+    tcase_add_test(t, unread_replies_pause_and_drop_a_client_but_deliveries_do_not);
     suite_add_tcase(s, t);
     t = tcase_create("ids");
     tcase_add_test(t,

@@ -387,16 +387,16 @@ END_TEST
 
 START_TEST(unread_replies_do_not_block_other_clients)
 {
-    enum { COUNT = 300 };
+    enum { COUNT = 300, REQUEST_BYTES = sizeof(struct request) + STREAM_REQUEST_BYTES };
     struct client stalled;
     struct client well_behaved;
     static uint8_t body[60000];
-    open_with((struct net_memory){.pending_request_bytes = COUNT * 256});
+    open_with((struct net_memory){.pending_request_bytes = COUNT * REQUEST_BYTES});
     uint64_t conn = subscribe(&stalled, "");
     rig_hold(&rig);
     for (int i = 0; i < COUNT; i++)
         ck_assert(client_send_text(&stalled, "{\"capacity\":5}"));
-    rig_await_held(&rig, COUNT * 256 / (256 + 14));
+    rig_await_held(&rig, COUNT * REQUEST_BYTES / (REQUEST_BYTES + 14));
     for (int i = 0; i < 10; i++)
         rig_deliver_body(&rig, &conn, 1, MIB, false);
     rig_release(&rig);

@@ -1,0 +1,394 @@
+/* Tests that busy, blocked and delayed message keys do not starve other keys of a backlog. */
+#include "tests/unit/broker/paging_helpers.h"
+#include "tests/unit/broker/suites.h"
+
+#include "broker/delay.h"
+#include "broker/internal.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+START_TEST(a_blocked_or_busy_key_in_front_does_not_delay_a_new_key)
+{
+    begin(BUDGET, SEGMENT, _i == 0 ? KEY_MODE_ORDERED : KEY_MODE_FAIR);
+    publish_many((struct publication){0, .key = "noisy"}, 4000);
+    ck_assert_uint_gt(demo()->counts.paged, 3400);
+    ck_assert_uint_eq(request_messages(&w, API_RECEIVE, 1).serials[0], 0);
+    publish_many((struct publication){9999, .key = "new"}, 1);
+    struct received r = consume(1);
+    ck_assert_uint_eq(r.serials[0], 9999);
+    ck_assert_uint_eq(r.waited_ms, 0);
+}
+END_TEST
+
+/* Each message is large enough for key segments of its own. */
+START_TEST(many_keys_do_not_use_up_the_segments_of_the_node)
+{
+    char key[16];
+    begin(4u << 20, 0, KEY_MODE_ORDERED);
+    w.state->backlog_segments += PAGER_SEGMENTS_MAX / 2;
+    for (uint32_t i = 0; i < 120; i++) {
+        (void)snprintf(key, sizeof key, "k%u", i);
+        publish(&w, (struct publication){i, .key = key, .size_bytes = 64u << 10});
+        tick(1);
+    }
+    w.state->backlog_segments -= PAGER_SEGMENTS_MAX / 2;
+    ck_assert_uint_gt(demo()->counts.paged, 50);
+    ck_assert_uint_lt(demo()->segments.count, 5);
+}
+END_TEST
+
+/* The many small messages make the queue's average size much lower than that of the messages
+ * in flight. */
+START_TEST(large_unacknowledged_messages_leave_memory_for_other_queues)
+{
+    begin_with(&(struct broker_options){.seed = 1,
+                                        .resident_bytes = BUDGET,
+                                        .segment_bytes = SEGMENT,
+                                        .messages_bytes = 2u << 20},
+               KEY_MODE_NONE);
+    create_queue(&w, "other");
+    for (uint32_t i = 0; i < 100; i++)
+        publish_many((struct publication){i, .size_bytes = 32u << 10}, 1);
+    publish_many((struct publication){100, .size_bytes = 10}, 2000);
+    while (request_messages(&w, API_RECEIVE, 1).count > 0)
+        continue;
+    ck_assert_uint_gt(demo()->counts.in_flight, 30);
+    ck_assert_uint_eq(try_publish(&w, (struct publication){.queue = "other"}), 0);
+}
+END_TEST
+
+/* Publishes `rounds` messages for each of `keys` keys, interleaved. */
+static void
+publish_interleaved(uint32_t keys, uint32_t rounds)
+{
+    char key[16];
+    for (uint32_t i = 0; i < keys * rounds; i++) {
+        (void)snprintf(key, sizeof key, "k%u", i % keys);
+        publish(&w, (struct publication){i, .key = key});
+        if (i % 50 == 0)
+            tick(1);
+    }
+}
+
+static void
+block_keys(uint32_t keys)
+{
+    for (uint32_t i = 0; i < keys; i++)
+        ck_assert_uint_eq(request_messages(&w, API_RECEIVE, 1).serials[0], i);
+}
+
+START_TEST(look_ahead_moves_blocked_keys_from_shared_to_key_segments)
+{
+    begin(BUDGET, SEGMENT, KEY_MODE_ORDERED);
+    publish_interleaved(10, 500);
+    publish_many((struct publication){9999, .key = "new"}, 1);
+    ck_assert_ptr_nonnull(backlog_first_due(demo(), slice_of(NULL, 0), 0));
+    block_keys(10);
+    ck_assert_uint_eq(consume(1).serials[0], 9999);
+    run_for(3000, 10);
+    ck_assert_ptr_null(backlog_first_due(demo(), slice_of(NULL, 0), 0));
+    ck_assert_uint_gt(demo()->counts.paged, 3000);
+    ck_assert_uint_le(demo()->totals.paged_out, 2 * 5000);
+    ck_assert(!broker_queue_paging(demo()).is_at_look_ahead_limit);
+}
+END_TEST
+
+START_TEST(look_ahead_pauses_while_the_log_does_not_commit)
+{
+    begin(BUDGET, SEGMENT, KEY_MODE_ORDERED);
+    publish_interleaved(10, 800);
+    block_keys(10);
+    subscribe(&w, 7);
+    uint64_t paged_in = demo()->totals.paged_in;
+    for (unsigned i = 0; i < 1000; i++)
+        world_tick(&w, 1);
+    ck_assert_uint_lt(demo()->totals.paged_in, paged_in + 2000);
+    run_for(1000, 1);
+    ck_assert_uint_gt(demo()->totals.paged_in, 6000);
+}
+END_TEST
+
+START_TEST(look_ahead_stops_at_its_limit_and_reports_it)
+{
+    const uint64_t max_bytes = 2u << 20;
+    begin_with(
+        &(struct broker_options){.resident_bytes = BUDGET, .messages_bytes = max_bytes},
+        KEY_MODE_ORDERED);
+    publish_interleaved(100, 30);
+    /* The blocked keys cannot get segments of their own. */
+    w.state->backlog_segments += PAGER_SEGMENTS_MAX / 2;
+    block_keys(100);
+    ck_assert_uint_eq(consume(1).count, 0);
+    ck_assert(broker_queue_paging(demo()).is_at_look_ahead_limit);
+    ck_assert_uint_lt(queue_resident_bytes(demo()), max_bytes / 2);
+    uint64_t paged_out = demo()->totals.paged_out;
+    for (unsigned i = 0; i < 20; i++) {
+        run_for(1000, 100);
+        ck_assert_uint_eq(consume(1).count, 0);
+    }
+    w.state->backlog_segments -= PAGER_SEGMENTS_MAX / 2;
+    ck_assert_uint_eq(demo()->totals.paged_out, paged_out);
+}
+END_TEST
+
+static void
+publish_to_key(uint32_t index, struct publication p)
+{
+    char key[16];
+    (void)snprintf(key, sizeof key, "k%u", index);
+    p.key = key;
+    publish(&w, p);
+    if (p.serial % 10 == 0)
+        tick(1);
+}
+
+static struct received
+await_message(void)
+{
+    for (unsigned i = 0; i < 100; i++, tick(10)) {
+        struct received r = request_messages(&w, API_RECEIVE, 1);
+        if (r.count > 0)
+            return r;
+    }
+    ck_abort_msg("no message arrived, and %u are left",
+                 (unsigned)demo()->counts.messages);
+}
+
+/* Consumes everything. Message i must belong to key i % keys, and must precede message i + keys. */
+static void
+drain_keys_in_order(uint32_t keys, uint32_t rounds)
+{
+    uint32_t *delivered = calloc(keys, sizeof *delivered);
+    for (uint32_t i = 0; i < keys * rounds; i++) {
+        struct received r = await_message();
+        if (r.serials[0] / keys != delivered[r.serials[0] % keys]++)
+            ck_abort_msg("message %u is out of order", r.serials[0]);
+        settle(&w, API_DELETE, r.handles[0]);
+    }
+    free(delivered);
+    ck_assert_uint_eq(demo()->counts.messages, 0);
+}
+
+static void
+expire_lease(struct api_receipt_handle handle)
+{
+    struct api_request *request = demo_request(API_EXTEND, 3, 1);
+    request->handles[0] = handle;
+    request->handle_secs[0] = 1;
+    rpc_free(&await_reply(&w, request)->rpc);
+    tick(1001);
+}
+
+#define HEALTHY 999999
+
+enum stuck_by { STUCK_BY_LEASE, STUCK_BY_BACKOFF, STUCK_BY_DELAY };
+
+static const struct stuck_case {
+    enum stuck_by by;
+    uint32_t keys;
+    uint32_t rounds;
+    uint32_t size_bytes;
+    uint32_t budget_bytes;
+} stuck_cases[] = {
+    {STUCK_BY_LEASE, 100, 30, 4000, BUDGET},
+    {STUCK_BY_BACKOFF, 100, 30, 4000, BUDGET},
+    {STUCK_BY_DELAY, 100, 30, 4000, BUDGET},
+    {STUCK_BY_LEASE, 150, 40, 100, BUDGET},    /* No key reaches key_bytes. */
+    {STUCK_BY_LEASE, 100, 30, 4000, 4u << 20}, /* The budget exceeds the look-ahead. */
+    /* The first messages of the keys alone exceed the look-ahead. */
+    {STUCK_BY_LEASE, 100, 4, 30000, BUDGET},
+    {STUCK_BY_BACKOFF, 300, 3, 30000, BUDGET},
+};
+
+START_TEST(stuck_keys_do_not_starve_a_healthy_key)
+{
+    const struct stuck_case *c = &stuck_cases[_i];
+    uint32_t count = c->keys * c->rounds;
+    begin_with(&(struct broker_options){.resident_bytes = c->budget_bytes,
+                                        .messages_bytes = 8u << 20},
+               KEY_MODE_ORDERED);
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, 3600);
+    for (uint32_t i = 0; i < count; i++) {
+        bool is_delayed = c->by == STUCK_BY_DELAY && i < c->keys;
+        publish_to_key(i % c->keys,
+                       (struct publication){i, .size_bytes = c->size_bytes,
+                                            .delay_secs = is_delayed ? 3600 : 0});
+    }
+    for (uint32_t i = 0; i < c->keys && c->by != STUCK_BY_DELAY; i++) {
+        struct received r = await_message();
+        ck_assert_uint_lt(r.serials[0], c->keys);
+        if (c->by == STUCK_BY_BACKOFF)
+            expire_lease(r.handles[0]);
+    }
+    for (unsigned leader = 0; leader < 2; leader++, fail_over()) {
+        publish(&w, (struct publication){HEALTHY, .key = "healthy"});
+        struct received r = await_message();
+        ck_assert_uint_eq(r.serials[0], HEALTHY);
+        settle(&w, API_DELETE, r.handles[0]);
+    }
+    uint64_t paged_in = 0;
+    for (unsigned i = 0; i < 20; i++, run_for(500, 50)) {
+        ck_assert_uint_eq(consume(1).count, 0);
+        paged_in = i < 10 ? demo()->totals.paged_in : paged_in;
+    }
+    ck_assert_uint_eq(demo()->totals.paged_in, paged_in);
+    for (unsigned i = 0; i < 2; i++, run_for(10, 1))
+        tick(43200000);
+    drain_keys_in_order(c->keys, c->rounds);
+    ck_assert_uint_lt(demo()->totals.paged_in - paged_in, 2 * count);
+}
+END_TEST
+
+/* The messages need twice the node's memory, and later ones are due first. */
+START_TEST(delayed_messages_of_an_ordered_queue_hold_back_only_their_keys)
+{
+    const uint32_t count = 3000;
+    const uint32_t keys = (const uint32_t[]){1, 30, count / 2, count}[_i];
+    begin_with(
+        &(struct broker_options){.resident_bytes = BUDGET, .messages_bytes = 2u << 20},
+        KEY_MODE_ORDERED);
+    for (uint32_t i = 0; i < count; i++)
+        publish_to_key(i % keys,
+                       (struct publication){i, .delay_secs = 100 + count - i});
+    fail_over();
+    ck_assert_pstr_eq(world_check(&w), NULL);
+    publish(&w, (struct publication){HEALTHY, .key = "healthy"});
+    ck_assert_uint_eq(consume(1).serials[0], HEALTHY);
+    ck_assert_uint_eq(consume(1).count, 0);
+    ck_assert_uint_eq(demo()->totals.paged_in, 0);
+    ck_assert_uint_le(queue_resident_bytes(demo()), BUDGET + 4096);
+    ck_assert_uint_eq(delays_count(w.b, leader_queue_of(demo())), count);
+    tick(4000000);
+    drain_keys_in_order(keys, count / keys);
+}
+END_TEST
+
+START_TEST(dropping_a_delay_segment_releases_its_keys)
+{
+    begin(TINY_BUDGET, SEGMENT, KEY_MODE_ORDERED);
+    publish_many(
+        (struct publication){0, .key = "a", .delay_secs = 900, .size_bytes = 4000}, 1);
+    publish_many((struct publication){1, .key = "a"}, 1);
+    ck_assert_uint_eq(consume(1).count, 0);
+    uint64_t id = backlog_first_due_delay(demo(), UINT64_MAX)->id;
+    ck_assert_uint_eq(pager_drop_segments(w.b, leader_queue_of(demo()), &id, 1), 1);
+    consume_in_order(1, 1);
+}
+END_TEST
+
+START_TEST(a_busy_key_does_not_starve_shared_segments)
+{
+    begin(BUDGET, SEGMENT, KEY_MODE_FAIR);
+    publish_many((struct publication){100000, .key = "noisy"}, 4000);
+    publish_interleaved(1000, 2);
+    ck_assert_ptr_nonnull(backlog_first_due(demo(), slice_of(NULL, 0), UINT64_MAX));
+    /* This message stays in flight, so all other keys take precedence. */
+    ck_assert_uint_eq(request_messages(&w, API_RECEIVE, 1).serials[0], 100000);
+    unsigned others = 0;
+    for (unsigned i = 0; i < 400; i++) {
+        struct received r = consume(10);
+        for (unsigned k = 0; k < r.count; k++)
+            others += r.serials[k] < 100000;
+        tick(1);
+    }
+    ck_assert_uint_gt(others, 1500);
+}
+END_TEST
+
+START_TEST(a_crowded_queue_does_not_make_a_segment_for_each_delayed_message)
+{
+    begin_with(&(struct broker_options){.resident_bytes = 4u << 20,
+                                        .messages_bytes = 8u << 20},
+               KEY_MODE_ORDERED);
+    const struct publication delayed = {.delay_secs = 9000, .size_bytes = 100000};
+    while (demo()->counts.paged == 0)
+        publish_many(delayed, 1);
+    for (uint32_t i = 0; i < 17; i++) {
+        publish_to_key(i, (struct publication){i, .size_bytes = 100000});
+        (void)await_message();
+    }
+    ck_assert_uint_eq(consume(1).count, 0);
+    run_for(10, 1);
+    ck_assert(!pager_is_below(w.b, demo(), LOOK_AHEAD_CROWDED));
+    size_t segments = demo()->segments.count;
+    for (uint32_t i = 0; i < 100; i++, tick(1)) {
+        publish_to_key(
+            i, (struct publication){i, .delay_secs = 900 - i, .size_bytes = 3000});
+        ck_assert_uint_eq(consume(1).count, 0);
+    }
+    ck_assert_uint_le(demo()->segments.count, segments + 5);
+}
+END_TEST
+
+/* Attaches a link with one credit, whose selector accepts every message. */
+static void
+attach_selective(void)
+{
+    uint64_t conn = rpc_client_id(9, 1);
+    struct request *r = world_request(RPC_LOGIN, conn);
+    r->login->role = ROLE_SUBSCRIBER;
+    r->login->link.name_size = 4;
+    memcpy(r->login->link.name, "demo", 4);
+    r->login->link.selector = blob_copy(slice_from_text("p IS NULL"));
+    world_send(&w, r);
+    r = world_request(RPC_CAPACITY, conn);
+    r->credit.limit = 1;
+    world_send(&w, r);
+}
+
+START_TEST(skipping_keys_behind_delay_segments_takes_turns)
+{
+    begin(1u << 20, TINY_SEGMENT, KEY_MODE_ORDERED);
+    for (uint32_t i = 0; i < 1000; i++)
+        publish_to_key(
+            i, (struct publication){i, .delay_secs = 9000 - i, .size_bytes = 2000});
+    publish_interleaved(200, 1);
+    publish(&w, (struct publication){HEALTHY, .key = "healthy"});
+    fail_over();
+    if (_i == 0) {
+        struct received r = consume(1);
+        ck_assert_uint_eq(r.serials[0], HEALTHY);
+        ck_assert_uint_gt(r.waited_ms, 2);
+        return;
+    }
+    if (_i == 1)
+        subscribe(&w, 7);
+    else
+        attach_selective();
+    unsigned iterations = 0;
+    for (; demo()->counts.in_flight == 0; iterations++) {
+        ck_assert_uint_lt(iterations, 100);
+        tick(1);
+        ck_assert_uint_lt(work_report(w.b).largest_steps, 2 * WORK_TURN_STEPS);
+        ck_assert_pstr_eq(world_check(&w), NULL);
+    }
+    ck_assert_uint_gt(iterations, 2);
+}
+END_TEST
+
+Suite *
+suite_paging_keys(void)
+{
+    Suite *s = suite_create("paging_keys");
+    TCase *c = tcase_create("paging_keys");
+    tcase_add_checked_fixture(c, NULL, teardown);
+    tcase_add_loop_test(c, a_blocked_or_busy_key_in_front_does_not_delay_a_new_key, 0,
+                        2);
+    tcase_add_test(c, many_keys_do_not_use_up_the_segments_of_the_node);
+    tcase_add_test(c, large_unacknowledged_messages_leave_memory_for_other_queues);
+    tcase_add_test(c, look_ahead_moves_blocked_keys_from_shared_to_key_segments);
+    tcase_add_test(c, look_ahead_pauses_while_the_log_does_not_commit);
+    tcase_add_test(c, look_ahead_stops_at_its_limit_and_reports_it);
+    tcase_add_loop_test(c, stuck_keys_do_not_starve_a_healthy_key, 0,
+                        sizeof stuck_cases / sizeof *stuck_cases);
+    tcase_add_loop_test(
+        c, delayed_messages_of_an_ordered_queue_hold_back_only_their_keys, 0, 4);
+    tcase_add_test(c, dropping_a_delay_segment_releases_its_keys);
+    tcase_add_test(c, a_busy_key_does_not_starve_shared_segments);
+    tcase_add_test(c, a_crowded_queue_does_not_make_a_segment_for_each_delayed_message);
+    tcase_add_loop_test(c, skipping_keys_behind_delay_segments_takes_turns, 0, 3);
+    suite_add_tcase(s, c);
+    return s;
+}
