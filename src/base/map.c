@@ -124,6 +124,15 @@ map_hash_u64(uint64_t value)
     return sip_end(&s, (uint64_t)8 << 56);
 }
 
+uint64_t
+map_hash_serial(uint64_t value)
+{
+    const uint64_t golden = UINT64_C(0x9e3779b97f4a7c15);
+    value = (value ^ seed[0]) * golden;
+    value = (value ^ value >> 32) * golden;
+    return value ^ value >> 32;
+}
+
 void
 map_init(struct map *m)
 {

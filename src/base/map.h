@@ -38,6 +38,10 @@ uint64_t map_hash(const void *data, size_t size);
 /* Returns the SipHash-1-3 of an integer. */
 uint64_t map_hash_u64(uint64_t value);
 
+/* Returns a cheaper seeded hash of an integer. Use it only for numbers that the server assigns,
+ * because it does not resist a client that chooses its keys. */
+uint64_t map_hash_serial(uint64_t value);
+
 /* Initializes an empty map. */
 void map_init(struct map *m);
 void map_fini(struct map *m); /* Frees the buckets. The caller owns the nodes. */

@@ -453,7 +453,7 @@ index_add_queue(struct state *s, struct queue *q)
         after = after->prev;
     list_insert_before(after->next, &q->in_state);
     map_insert(&s->by_name, &q->in_by_name, map_hash(q->name, strlen(q->name)));
-    map_insert(&s->by_number, &q->in_by_number, map_hash_u64(q->number));
+    map_insert(&s->by_number, &q->in_by_number, map_hash_serial(q->number));
     tree_insert(&s->names, &q->in_names);
     s->deleted_queues -= q->is_deleted;
     q->is_deleted = false;

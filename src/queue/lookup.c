@@ -51,7 +51,7 @@ struct queue *
 state_queue(const struct state *s, uint64_t number)
 {
     struct map_node *node =
-        map_find(&s->by_number, map_hash_u64(number), &number, has_number);
+        map_find(&s->by_number, map_hash_serial(number), &number, has_number);
     return node == NULL ? NULL : CONTAINER_OF(node, struct queue, in_by_number);
 }
 
