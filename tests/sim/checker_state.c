@@ -3,6 +3,7 @@
  * confirmed and not settled. */
 #include "base/mem.h"
 #include "bindings.h"
+#include "broker/internal.h"
 #include "checker.h"
 #include "client.h"
 #include "segments.h"
@@ -114,6 +115,17 @@ delayed_tolerance(const struct sim *s, const struct queue *q, uint64_t now_ms)
     return tolerance;
 }
 
+/* Returns the number of messages whose delay has ended, but which the scan for due messages has not
+ * reached (invariant B4). broker_check() verifies that such a scan is pending. */
+static uint64_t
+count_unscanned(const struct queue *q, uint64_t now_ms)
+{
+    uint64_t count = 0;
+    for (const struct message *m = waiting_first(q); m != NULL; m = waiting_next(m))
+        count += m->sent_seq == MARK_DELAYED && m->ready_ms <= now_ms;
+    return count;
+}
+
 static void
 check_counters(struct sim *s, struct sim_node *n, const char *name)
 {
@@ -126,6 +138,7 @@ check_counters(struct sim *s, struct sim_node *n, const char *name)
         return;
     broker_queue_live(b, q, &live);
     count_messages(q, broker_cluster_time_ms(b), columns);
+    columns[7] += count_unscanned(q, broker_cluster_time_ms(b));
     uint64_t error = columns[7] > live.columns[7] ? columns[7] - live.columns[7]
                                                   : live.columns[7] - columns[7];
     if (error > 0 && error <= delayed_tolerance(s, q, broker_cluster_time_ms(b)))
