@@ -186,7 +186,7 @@ batch_add(struct broker *b, struct leader_queue *lq, const struct record *record
     assert(bytes->size >= ENTRY_HEADER_BYTES); /* batch_begin() was called. */
     size_t before = bytes->size;
     entry_add(bytes, record);
-    work_charge(b, (bytes->size - before) / WORK_STEP_BYTES);
+    b->state->work_steps += (bytes->size - before) / WORK_STEP_BYTES;
     if (s->current_request.rpc != NULL && record->type != RECORD_NOOP)
         s->current_request.is_tied = true;
     if (lq != NULL)

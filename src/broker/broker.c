@@ -567,7 +567,7 @@ handle(struct broker *b, struct rpc_msg *rpc)
     }
     struct client *c = client_find(b, rpc->origin, rpc->conn);
     if (c != NULL)
-        work_set_tenant(b, c->tenant);
+        b->work.turn.account = c->tenant->account;
     if (rpc->kind == RPC_CLOSED) {
         handle_closed(b, c, (struct signal *)(void *)rpc);
     } else if (c == NULL && transaction_needs_no_login(rpc)) {
@@ -603,7 +603,7 @@ needs_now(const struct rpc_msg *rpc)
 void
 broker_handle_in_turn(struct broker *b, struct rpc_msg *rpc)
 {
-    work_charge(b, WORK_DECISION_STEPS);
+    b->state->work_steps += WORK_DECISION_STEPS;
     if (api_is_release(rpc)) {
         api_release_leases(b, CONTAINER_OF(rpc, struct api_request, rpc));
         return;

@@ -13,7 +13,7 @@ outbox_post(struct broker *b,
             uint64_t required_batch)
 {
     assert(required_batch <= b->batches.open);
-    work_charge(b, WORK_CHANGE_STEPS);
+    b->state->work_steps += WORK_CHANGE_STEPS;
     if (c != NULL) {
         assert(rpc->conn == c->id);
         rpc->origin = c->origin;

@@ -43,8 +43,8 @@ work_may_start(const struct broker *b, enum work_class class)
     return b->work.spent_steps[class] < b->work.limits[class].class_steps;
 }
 
-void
-work_start(struct broker *b, enum work_class class, const char *name)
+static void
+end_turn(struct broker *b)
 {
     struct work_budget *w = &b->work;
     uint64_t steps = b->state->work_steps;
@@ -55,13 +55,21 @@ work_start(struct broker *b, enum work_class class, const char *name)
         w->report.largest_steps = steps;
         w->report.largest = w->turn;
     }
-    w->turn = (struct work_turn){class, name, 0};
+}
+
+void
+work_start(struct broker *b, enum work_class class, const char *name)
+{
+    if (b->state->work_steps > 0)
+        end_turn(b);
+    b->work.turn = (struct work_turn){class, name, 0};
 }
 
 void
 work_stop(struct broker *b)
 {
-    work_start(b, OTHER.class, OTHER.name);
+    end_turn(b);
+    b->work.turn = OTHER;
 }
 
 void

@@ -372,6 +372,7 @@ diagnostics_monitor(struct node *n)
         do
             scan_queues(n);
         while (r->monitor.next_queue != 0);
+        work_start(replica_broker(n->replica), WORK_COMMANDS, "admin-command");
     }
     return &r->monitor;
 }
