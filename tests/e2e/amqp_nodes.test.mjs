@@ -1,6 +1,7 @@
 // Tests temporary queues and topics, JMS topic subscribers and unique client ids on a cluster. The attach frames are those
 // that Qpid JMS sends.
 import assert from "node:assert/strict";
+import { readdirSync, rmSync } from "node:fs";
 import { after, afterEach, before, test } from "node:test";
 import rhea from "rhea";
 import { Connection } from "./amqp.mjs";
@@ -301,6 +302,31 @@ test("a default backup includes overflows, but no archives", async () => {
   }
   ctl("topic", "delete", "news15", "--yes");
   ctl("topic", "restore", "news15", file);
+});
+
+test("a lost overflow fails a default backup, but a lost archive does not", async () => {
+  const connection = await open({ key: alice, container_id: "lost" });
+  const backup = () => ctl("backup", `${cluster.dir}/lost.backup`, "--yes");
+  const loseSegments = async (name) => {
+    const { number } = ctl("archive", "status").topics.find((t) => t.topic === name);
+    for (const { id } of cluster.info.nodes) await until(() => cluster.ctl(id, "archive", "verify", name));
+    for (const dir of cluster.info.nodes.map((node) => `${node.dir}/data/archive`)) {
+      const files = () => readdirSync(dir).filter((file) => parseInt(file, 10) === number);
+      await until(() => files().length > 0);
+      for (const file of files()) rmSync(`${dir}/${file}`);
+    }
+    assert.throws(() => ctl("archive", "verify", name));
+  };
+  for (const [name, archiveBytes] of [["news17", 0], ["news18", 1 << 30]]) {
+    ctl("topic", "create", name, `archive-max-bytes=${archiveBytes}`, "max-messages=1");
+    await detach(await durable(connection, name, name));
+    await publish(connection, topic(name), "1", "2");
+  }
+  await loseSegments("news18");
+  backup();
+  await loseSegments("news17");
+  assert.throws(backup, /overflow is missing or corrupt/);
+  for (const name of ["news17", "news18"]) ctl("topic", "delete", name, "--yes");
 });
 
 // --- Client ids and failures ---

@@ -1,6 +1,9 @@
-/* Streams the archive section of a backup. The node sends a corrupt file as it is. Each
+/* Streams the archive section of a backup. The node sends a corrupt archive file as it is. Each
  * segment header contains the checksum from the manifest, and holdfastctl verifies
- * every backup. */
+ * every backup.
+ *
+ * A backup that includes only overflows must not depend on the archives of other topics. It starts
+ * even if the node lacks segments, and is aborted if it needs one of them. */
 #include "admin/args.h"
 #include "admin/commands/archive_scan.h"
 #include "admin/commands/backup_section.h"
@@ -17,7 +20,14 @@
 struct source {
     struct node *node;
     struct backup_section section;
+    bool is_overflow_only;
 };
+
+static bool
+is_overflow_only(const struct command *command)
+{
+    return strcmp(command->argv[1], "overflow") == 0;
+}
 
 static enum status
 fill_cb(void *ctx, struct bytes *out)
@@ -39,7 +49,7 @@ free_cb(void *ctx)
  * function runs on the core thread, where the manifest (the list of archive segments)
  * is available. If the manifest no longer lists the segment, the function sets the
  * topic number in the segment's header to 0, so that readers skip the segment.
- * Otherwise the backup will fail verification. */
+ * Otherwise the backup is aborted or will fail verification. */
 static const char *
 amend_cb(void *ctx, struct bytes *chunk)
 {
@@ -53,7 +63,10 @@ amend_cb(void *ctx, struct bytes *chunk)
     const struct queue *q = state_queue(replica_state(r), s.name.queue);
     if (q != NULL && topic_segment_at(q->topic, s.name.id) != NULL) {
         storage_mark_suspect(r, STORE_ARCHIVE, s.name);
-        return NULL;
+        return source->is_overflow_only
+                   ? "the backup was aborted, because a topic's overflow is missing or "
+                     "corrupt on this node: see 'archive status'"
+                   : NULL;
     }
     s.name.queue = 0;
     backup_segment_header_put(
@@ -69,7 +82,7 @@ reply_cb(void *ctx, struct command *command, const struct store_listing *listing
         &storage_status(n->replica, STORE_ARCHIVE)->report;
     size_t count = listing->segment_count;
     (void)ctx;
-    if (count > 0 && report->missing + report->lost > 0) {
+    if (count > 0 && !is_overflow_only(command) && report->missing + report->lost > 0) {
         command_fail(command, EXIT_REFUSED,
                      "this node is missing %llu archive segments: see 'archive status'",
                      (unsigned long long)(report->missing + report->lost));
@@ -77,6 +90,7 @@ reply_cb(void *ctx, struct command *command, const struct store_listing *listing
     }
     struct source *source = mem_calloc(1, sizeof *source);
     source->node = n;
+    source->is_overflow_only = is_overflow_only(command);
     source->section.kind = STORE_ARCHIVE;
     source->section.files = store_dir(n->config->data_dir, STORE_ARCHIVE);
     bytes_put(&source->section.segments, listing->segments,
@@ -97,8 +111,7 @@ static void
 announced_cb(void *ctx, struct command *reply)
 {
     struct command *command = ctx;
-    struct archive_scope scope = {.is_overflow_only =
-                                      strcmp(command->argv[1], "overflow") == 0};
+    struct archive_scope scope = {.is_overflow_only = is_overflow_only(command)};
     if (reply->exit != EXIT_DONE) {
         command_fail(command, reply->exit, "%.*s", (int)reply->text.size,
                      (const char *)reply->text.data);
