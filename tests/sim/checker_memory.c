@@ -58,7 +58,8 @@ sim_check_memory(struct sim *s, struct sim_node *n)
 bool
 sim_lacked_memory(const struct sim *s, unsigned code)
 {
-    return (code == FAILURE_NO_MEMORY || code == FAILURE_MEMORY_SHARE) &&
+    return (code == FAILURE_NO_MEMORY || code == FAILURE_MEMORY_SHARE ||
+            code == FAILURE_QUEUE_MEMORY) &&
            s->memory_short_us != 0 && s->now_us < s->memory_short_us + REPLY_LATE_US;
 }
 
