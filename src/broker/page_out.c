@@ -14,6 +14,7 @@
 
 #include "broker/delay.h"
 #include "broker/internal.h"
+#include "broker/paging.h"
 
 #include <assert.h>
 
@@ -396,6 +397,7 @@ page_out(struct broker *b, uint64_t quota_bytes)
         if (b->pager.selection.lq != NULL) {
             uint64_t bytes = continue_selection(b);
             quota_bytes = excess_u64(quota_bytes, bytes);
+            b->pager.out_window.later_bytes += bytes;
             /* The messages are encoded for a file, but not replicated. */
             work_charge(b, RECORD_STEPS + bytes / (2 * WORK_STEP_BYTES));
         } else if (try_next_queue(b)) {
@@ -405,6 +407,26 @@ page_out(struct broker *b, uint64_t quota_bytes)
         }
     }
     return true;
+}
+
+void
+broker_set_store_busy(struct broker *b, bool is_busy)
+{
+    b->pager.is_store_busy = is_busy;
+}
+
+/* Returns how much may be paged out now. That includes the growth since the last page-out, so that
+ * page-out keeps up with any rate of publishing. Anything more must wait for the log and the disk.
+ * Each copy of a topic message is written separately, so a few publishes could otherwise keep the
+ * disk so busy that the leader accepts nobody's requests. */
+static uint64_t
+current_quota_bytes(struct broker *b, uint64_t growth_bytes)
+{
+    struct pager *p = &b->pager;
+    if (!p->is_store_busy &&
+        !commit_window_is_full(b, &p->out_window, 4 * RECORD_BYTES))
+        return RECORD_BYTES + growth_bytes;
+    return growth_bytes < RECORD_BYTES ? 0 : growth_bytes;
 }
 
 void
@@ -423,14 +445,13 @@ page_out_tick(struct broker *b)
         p->stored_bytes = stored_bytes;
         return;
     }
-    if (b->is_quiet) {
+    p->stored_bytes = min_u64(p->stored_bytes, stored_bytes);
+    uint64_t quota_bytes = current_quota_bytes(b, stored_bytes - p->stored_bytes);
+    if (b->is_quiet || quota_bytes == 0) {
         p->has_work = true;
         return;
     }
     scan_queues(b);
-    /* The quota includes the growth since the last iteration, so that page-out keeps up
-     * with any rate of publishing. */
-    uint64_t quota_bytes = RECORD_BYTES + excess_u64(stored_bytes, p->stored_bytes);
     p->has_work =
         page_out(b, min_u64(quota_bytes, BACKLOG_SEGMENT_BYTES)) || p->scan_left > 0;
     p->stored_bytes = broker_stored_bytes(b);

@@ -24,6 +24,19 @@ pager_available(const struct broker *b,
                             state_queue(b->state, g->queue));
 }
 
+bool
+commit_window_is_full(const struct broker *b,
+                      struct commit_window *w,
+                      uint64_t max_bytes)
+{
+    if (w->later_bytes < max_bytes)
+        return false;
+    if (w->awaited_batch > broker_committed_batch(b))
+        return true;
+    *w = (struct commit_window){.awaited_batch = batch_required_for_read(b)};
+    return false;
+}
+
 /* Look-ahead and compaction page messages in even if consumers take none. Without a
  * limit on uncommitted page-in, the undo log would grow at the speed of the disk while
  * the Raft log is stalled. */
@@ -31,13 +44,9 @@ bool
 pager_is_throttled(struct broker *b)
 {
     struct pager *p = &b->pager;
-    if (p->later_in_bytes >= 4 * (uint64_t)p->limits.append_bytes) {
-        if (p->awaited_batch > broker_committed_batch(b))
-            return true;
-        p->awaited_batch = batch_required_for_read(b);
-        p->later_in_bytes = 0;
-    }
-    return !work_may_continue(b);
+    return commit_window_is_full(b, &p->in_window,
+                                 4 * (uint64_t)p->limits.append_bytes) ||
+           !work_may_continue(b);
 }
 
 static void
@@ -71,7 +80,7 @@ add_page_in(struct broker *b,
         backlog_page_in(b->state, q, &record.page_in, on_resident, &arrival);
         batch_add(b, lq, &record);
         q->totals.paged_in += builder->count;
-        b->pager.later_in_bytes += builder->memory_bytes;
+        b->pager.in_window.later_bytes += builder->memory_bytes;
         selective_wake(lq);
         dispatch_soon(b, lq);
     }

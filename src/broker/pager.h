@@ -64,6 +64,13 @@ struct selection {
     uint64_t segment;      /* The segment of the previous record, or 0. */
 };
 
+/* Limits uncommitted paging. later_bytes counts the bytes that were paged after the batch
+ * awaited_batch. When the count reaches a limit, paging pauses until that batch commits. */
+struct commit_window {
+    uint64_t awaited_batch;
+    uint64_t later_bytes;
+};
+
 /* The pager's state for the node. */
 struct pager {
     struct pager_limits limits;
@@ -85,11 +92,9 @@ struct pager {
     struct selection selection;
     uint64_t stored_bytes; /* broker_stored_bytes() after the previous iteration. */
     bool has_work;         /* True if page-out must continue in the next iteration. */
-    /* These two fields limit uncommitted page-in. later_in_bytes counts the bytes that
-     * were paged in after the batch awaited_batch. When the count reaches a limit,
-     * page-in pauses until that batch commits. */
-    uint64_t awaited_batch;
-    uint64_t later_in_bytes;
+    bool is_store_busy;    /* See broker_set_store_busy(). */
+    struct commit_window in_window;
+    struct commit_window out_window;
     uint64_t wait_ms; /* See broker_page_in_wait_ms(). */
 };
 
@@ -192,6 +197,11 @@ uint64_t pager_ready_until_ms(const struct broker *b, const struct queue *q);
 /* Returns true if the queue has memory left to page in more messages in search of
  * message keys that are not blocked, or of messages for a selective consumer. */
 bool pager_may_look_ahead(const struct broker *b, const struct queue *q);
+
+/* Returns true if paging must wait for a commit. About twice max_bytes are then uncommitted. */
+bool commit_window_is_full(const struct broker *b,
+                           struct commit_window *w,
+                           uint64_t max_bytes);
 
 /* Returns true if page-in must wait, because the current turn (broker/work.h) has
  * ended or too much of the earlier page-in is uncommitted. */

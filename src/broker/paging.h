@@ -20,6 +20,10 @@ struct queue_paging {
  * time unless the queue has had an unreadable segment. */
 struct queue_paging broker_queue_paging(const struct queue *q);
 
+/* Tells the broker whether many appends are waiting for this node's disk. Page-out then only keeps
+ * up with new messages. */
+void broker_set_store_busy(struct broker *b, bool is_busy);
+
 /* Stops reporting any segment as unreadable. Call it when the node has repaired all its segment
  * files, because the leader does not read the segments of a queue that has no consumers. */
 void broker_segments_repaired(struct broker *b);

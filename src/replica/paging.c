@@ -122,6 +122,7 @@ paging_begin_iteration(struct replica *r)
     storage_begin_iteration(r, s);
     if (lacked_segments && !lacks_segments(s))
         broker_segments_repaired(r->broker);
+    broker_set_store_busy(r->broker, s->waiting_bytes >= STORAGE_BUSY_BYTES / 4);
     rlog_report_full(r->rlog, s->status.is_full);
     if (storage_take_poll(r, s)) {
         delete_postponed(r);

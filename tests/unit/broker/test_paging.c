@@ -585,6 +585,26 @@ START_TEST(overdue_overlapping_segments_are_merged_in_order)
 }
 END_TEST
 
+START_TEST(page_out_waits_for_a_busy_disk_and_for_commits)
+{
+    begin(4u << 20, 0, KEY_MODE_NONE);
+    for (uint32_t i = 0; i < 800; i++)
+        publish(&w, (struct publication){.serial = i, .size_bytes = 60000});
+    /* The excess is old, like the copies of a topic message whose body stays in memory. */
+    w.b->pager.stored_bytes = broker_stored_bytes(w.b);
+    broker_set_store_busy(w.b, true);
+    run_for(50, 1);
+    ck_assert_uint_eq(demo()->counts.paged, 0);
+    broker_set_store_busy(w.b, false);
+    for (int i = 0; i < 50; i++)
+        world_tick(&w, 1);
+    ck_assert_uint_gt(demo()->counts.paged, 0);
+    ck_assert_uint_lt(demo()->counts.paged, 250);
+    run_for(100, 1);
+    ck_assert_uint_gt(demo()->counts.paged, 700);
+}
+END_TEST
+
 Suite *
 suite_paging(void)
 {
@@ -595,6 +615,7 @@ suite_paging(void)
     tcase_add_checked_fixture(c, NULL, teardown);
     tcase_add_loop_test(c, paging_does_not_change_the_deliveries, 0, histories);
     tcase_add_loop_test(c, paging_keeps_the_order_within_each_key, 0, histories);
+    tcase_add_test(c, page_out_waits_for_a_busy_disk_and_for_commits);
     tcase_add_test(c, a_receive_gets_a_full_batch_of_a_key_that_is_partly_on_disk);
     tcase_add_test(c, a_queue_below_the_budget_is_not_paged_out);
     tcase_add_test(c,
