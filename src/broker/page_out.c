@@ -416,7 +416,7 @@ broker_set_store_busy(struct broker *b, bool is_busy)
 }
 
 /* Returns how much may be paged out now. That includes the growth since the last page-out, so that
- * page-out keeps up with any rate of publishing. Anything more must wait for the log and the disk.
+ * page-out keeps up with the publishers of queues. Anything more must wait for the log and the disk.
  * Each copy of a topic message is written separately, so a few publishes could otherwise keep the
  * disk so busy that the leader accepts nobody's requests. */
 static uint64_t
