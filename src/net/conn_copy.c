@@ -22,6 +22,18 @@ has_capacity(const struct thread_budget *s)
     return s->pending_output_bytes <= s->pending_output_max / 3 * 2;
 }
 
+/* A tenant with almost no output does not wait behind one that holds most of the budget. All other
+ * tenants together stay near an eighth, which fits beside the copies of clients that read. */
+static bool
+may_overtake(const struct thread_budget *s, const struct budget_tenant *t)
+{
+    if (t->output_bytes > s->pending_output_max / 64)
+        return false;
+    uint64_t largest_bytes = conn_largest_tenant_output(s);
+    return largest_bytes > s->pending_output_max / 3 &&
+           s->pending_output_bytes <= largest_bytes + s->pending_output_max / 8;
+}
+
 bool
 conn_may_copy(struct conn *c)
 {
@@ -33,6 +45,8 @@ conn_may_copy(struct conn *c)
         s->copier = NULL; /* The permission is for one copy only. */
         return true;
     }
+    if (may_overtake(s, c->tenant))
+        return true;
     if (is_first) {
         s->copied_ms = worker_now_ms(w);
         timers_set(&w->timers, &s->copy_timer, s->copied_ms + POLL_INTERVAL_MS);

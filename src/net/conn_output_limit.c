@@ -67,8 +67,8 @@ is_victim(const struct conn *c, const struct victims *v)
            c->tenant->output_bytes >= v->tenant_min_bytes;
 }
 
-static uint64_t
-largest_tenant_output(const struct thread_budget *s)
+uint64_t
+conn_largest_tenant_output(const struct thread_budget *s)
 {
     uint64_t max = 0;
     LIST_FOREACH (node, &s->tenants)
@@ -117,7 +117,7 @@ conn_evict(struct worker *w, uint64_t max_bytes)
     /* Bounded by the number of connections. */
     while (w->budget.pending_output_bytes > max_bytes) {
         struct victims v = {
-            .tenant_min_bytes = largest_tenant_output(&w->budget) / 8 * 7,
+            .tenant_min_bytes = conn_largest_tenant_output(&w->budget) / 8 * 7,
             .since_ms = now_ms > STILL_MS ? now_ms - STILL_MS : 0,
         };
         size_t max = largest_output(w, &v);

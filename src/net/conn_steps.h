@@ -85,6 +85,9 @@ void conn_wake_wait_list(struct worker *w);
 /* Returns true if there is memory for c to convert a long message from another protocol
  * now. Otherwise adds c to the wait list budget.copies and returns false. */
 bool conn_may_copy(struct conn *c);
+
+/* Returns the most pending output in bytes that one tenant has on this thread. O(tenants). */
+uint64_t conn_largest_tenant_output(const struct thread_budget *s);
 /* Returns the next waiting connection that may convert a message, or NULL. The callback
  * of budget.copy_timer calls this until it returns NULL. Pass has_time as false if this
  * event loop iteration has already converted as many bytes as it may. */

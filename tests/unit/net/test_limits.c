@@ -358,6 +358,29 @@ START_TEST(connection_ids_wrap_within_their_thread_and_skip_open_connections)
 }
 END_TEST
 
+START_TEST(a_small_tenant_converts_a_message_while_a_large_one_waits)
+{
+    static struct worker w;
+    static struct budget_tenant small;
+    static struct budget_tenant large = {.output_bytes = 70u << 20};
+    static struct conn waiting = {.worker = &w, .tenant = &large, .state = CONN_OPEN};
+    static struct conn c = {.worker = &w, .tenant = &small, .state = CONN_OPEN};
+    w.budget.pending_output_max = 100u << 20;
+    w.budget.pending_output_bytes = large.output_bytes;
+    list_init(&w.budget.tenants);
+    list_push_back(&w.budget.tenants, &large.in_tenants);
+    list_init(&w.budget.copies);
+    list_push_back(&w.budget.copies, &waiting.in_copies);
+    ck_assert(conn_may_copy(&c) && !conn_may_copy(&waiting));
+    w.budget.pending_output_bytes = 85u << 20;
+    ck_assert(!conn_may_copy(&c));
+    /* If many small tenants have filled the budget, they all wait in order. */
+    w.budget.pending_output_bytes = 70u << 20;
+    large.output_bytes = 1u << 20;
+    ck_assert(!conn_may_copy(&c));
+}
+END_TEST
+
 START_TEST(unread_replies_pause_and_drop_a_client_but_deliveries_do_not)
 {
     static const uint8_t frame[100000];
@@ -413,6 +436,7 @@ suite_limits(void)
     tcase_add_test(t, new_size_limit_applies_to_open_connections);
     tcase_add_test(t, invalid_frames_close_with_the_matching_code);
     tcase_add_test(t, invalid_compressed_data_closes_with_1011);
+    tcase_add_test(t, a_small_tenant_converts_a_message_while_a_large_one_waits);
     tcase_add_test(t, unread_replies_pause_and_drop_a_client_but_deliveries_do_not);
     suite_add_tcase(s, t);
     t = tcase_create("ids");
