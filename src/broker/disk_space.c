@@ -9,6 +9,7 @@
 #include "broker/audit.h"
 #include "broker/fanout.h"
 #include "broker/internal.h"
+#include "broker/overflow.h"
 #include "queue/backlog.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
@@ -203,6 +204,8 @@ void
 disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes)
 {
     b->disk.archived_bytes += (int64_t)size_bytes;
+    if (overflow_archived(b, topic, size_bytes))
+        b->disk.is_trim_due = true;
     if (!b->disk.is_trim_due && is_over_threshold(b, topic))
         b->disk.is_trim_due =
             has_unneeded_segment(topic->topic, topic_needed_from(topic->topic));
@@ -243,6 +246,16 @@ find_largest(const struct broker *b, const struct candidate *candidates, size_t 
 /* Each trim makes every node delete a file. */
 #define TRIM_STEPS (64 * WORK_DECISION_STEPS)
 
+uint64_t
+disk_space_trim_segment(struct broker *b, struct queue *topic, size_t candidate_count)
+{
+    work_charge(b, TRIM_STEPS + WORK_VISIT_STEPS * candidate_count);
+    uint64_t size_bytes = fanout_drop_segments(b, topic, 1);
+    leader_queue_of(topic)->trim_bytes += size_bytes;
+    b->disk.trimmed_bytes += size_bytes;
+    return size_bytes;
+}
+
 /* Trims segments for one turn. Returns true if more must be trimmed. */
 static bool
 trim_largest(struct broker *b)
@@ -256,12 +269,8 @@ trim_largest(struct broker *b)
             candidates[count++] = (struct candidate){q, topic_needed_from(q->topic)};
     }
     struct queue *q;
-    while ((q = find_largest(b, candidates, count)) != NULL && work_may_continue(b)) {
-        work_charge(b, TRIM_STEPS + WORK_VISIT_STEPS * count);
-        uint64_t size_bytes = fanout_drop_segments(b, q, 1);
-        leader_queue_of(q)->trim_bytes += size_bytes;
-        b->disk.trimmed_bytes += size_bytes;
-    }
+    while ((q = find_largest(b, candidates, count)) != NULL && work_may_continue(b))
+        (void)disk_space_trim_segment(b, q, count);
     mem_free(candidates);
     return q != NULL;
 }
@@ -290,6 +299,6 @@ report_trims(struct broker *b)
 void
 disk_space_trim(struct broker *b)
 {
-    b->disk.is_trim_due = trim_largest(b);
+    b->disk.is_trim_due = overflow_trim(b) || trim_largest(b);
     report_trims(b);
 }

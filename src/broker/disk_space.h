@@ -60,6 +60,8 @@ struct disk_budget {
     /* The bytes that this broker has added to archives, minus those that it has dropped. */
     int64_t archived_bytes;
     uint64_t trimmed_bytes;
+    /* The size of all overflows at the last trim, plus what was appended to them since. */
+    uint64_t overflow_bytes;
     bool is_trim_due;
 };
 
@@ -103,7 +105,12 @@ bool disk_space_allows_account(const struct broker *b,
 void
 disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes);
 
-/* Trims segments for one turn, each from the largest archive that is too large and has
+/* Drops the topic's oldest segment to free space, and returns its size in bytes. The trim is reported
+ * later. The work budget is also charged for having chosen among candidate_count topics. */
+uint64_t
+disk_space_trim_segment(struct broker *b, struct queue *topic, size_t candidate_count);
+
+/* Trims the overflows (broker/overflow.h), and then segments for the rest of the turn, each from the largest archive that is too large and has
  * a segment that no subscription needs. Call it from broker_tick() if is_trim_due is set. */
 void disk_space_trim(struct broker *b);
 

@@ -4,8 +4,8 @@
  * is full, it falls behind as it would on a topic with an archive. The topic then archives its
  * messages until all subscribers have caught up. That temporary archive is the topic's overflow.
  *
- * The overflow can use a quarter of the disk. A subscriber that is
- * further behind misses the oldest messages, which are counted and reported (broker/backfill.h). */
+ * All overflows together can use a quarter of the disk. Beyond that, the largest is trimmed, and its
+ * subscribers miss the oldest messages, which are counted and reported (broker/backfill.h). */
 #ifndef HF_BROKER_OVERFLOW_H
 #define HF_BROKER_OVERFLOW_H
 
@@ -37,5 +37,14 @@ uint64_t overflow_needed_from(const struct queue *topic);
 /* Returns the current size limit of the topic's archive or overflow. Returns 0 if new messages
  * need not be archived. */
 uint64_t overflow_archive_max_bytes(const struct broker *b, const struct queue *topic);
+
+/* Accounts for size_bytes that were appended to the topic's archive or overflow. Returns true if
+ * the overflows may now exceed their limit, so that overflow_trim() is due. */
+bool
+overflow_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes);
+
+/* Trims the overflows to their common limit for one turn, and returns true if more must be trimmed.
+ * Topics are compared by owner first, so that a tenant gains nothing from having many topics. */
+bool overflow_trim(struct broker *b);
 
 #endif

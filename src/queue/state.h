@@ -88,6 +88,7 @@ struct state {
     struct tenant *anonymous; /* The tenant of anonymous AMQP clients. */
     struct message_pool pool;
     uint32_t queue_count;
+    uint32_t subscriber_count; /* The JMS subscribers of all topics. */
     /* The number of queues that were deleted but are still referenced. */
     uint32_t deleted_queues;
     struct accounts accounts; /* What each tenant has stored (queue/account.h). */

@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/reserved_name.h"
 #include "queue/digest.h"
 #include "queue/events.h"
 #include "queue/record_check.h"
@@ -247,6 +248,8 @@ static void
 add_counts(struct state *s, const struct subscription *sub, uint64_t sign)
 {
     s->subscriptions_bytes += sign * sub->fields.cost_bytes;
+    if (name_is_subscriber(sub->fields.queue))
+        s->subscriber_count += (uint32_t)sign;
     account_add(&s->accounts, sub->fields.account, ACCOUNT_SUBSCRIPTIONS,
                 sign * sub->fields.cost_bytes);
     if (sub->tenant != NULL)

@@ -26,11 +26,17 @@ news_set(struct news *n, const char *name, enum setting_id id, uint64_t value)
 }
 
 unsigned
-news_create_topic(struct news *n)
+news_create_named_topic(struct news *n, const char *name)
 {
     struct queue_spec spec;
-    world_spec(&spec, "news");
+    world_spec(&spec, name);
     return broker_create_topic(n->w.b, &spec);
+}
+
+unsigned
+news_create_topic(struct news *n)
+{
+    return news_create_named_topic(n, "news");
 }
 
 /* Returns options with this filter. They are valid until the next call. */

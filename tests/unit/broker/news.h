@@ -35,6 +35,9 @@ void news_set(struct news *n, const char *name, enum setting_id id, uint64_t val
 /* Creates the topic "news" and returns the result code. */
 unsigned news_create_topic(struct news *n);
 
+/* Works like news_create_topic() for a topic with this name. */
+unsigned news_create_named_topic(struct news *n, const char *name);
+
 /* Creates a subscription of "news" and returns the result code. */
 unsigned news_subscribe(struct news *n,
                         const char *name,

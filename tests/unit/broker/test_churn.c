@@ -146,6 +146,59 @@ START_TEST(a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted)
 }
 END_TEST
 
+static const char *
+flood_topic(unsigned index)
+{
+    static char name[16];
+    snprintf(name, sizeof name, "flood%u", index);
+    return name;
+}
+
+/* Creates a topic without an archive, with a JMS subscriber that never reads. */
+static void
+abandon_subscriber(const char *topic)
+{
+    char name[64];
+    snprintf(name, sizeof name, DURABLE_PREFIX "app.%s", topic);
+    ck_assert_uint_eq(news_create_named_topic(&n, topic), 0);
+    news_set(&n, topic, SETTING_ARCHIVE_MAX_BYTES, 0);
+    ck_assert_uint_eq(
+        link_create(n.w.b, slice_from_text(name), 0, news_queue(&n, topic)), 0);
+    ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, topic), slice_from_text(name),
+                                  &(struct subscription_options){.form = FORM_NATIVE},
+                                  0),
+                      0);
+}
+
+/* The overflow of "news" is the largest of all, but its owner has less than the other owner. */
+START_TEST(abandoned_subscribers_of_many_topics_share_one_limit)
+{
+    const unsigned topics = 32;
+    subscribe_without_archive();
+    tenant_set_key(&n.w, "flood", QUOTA_AUTO);
+    tenant_act_as(&n.w, "flood");
+    for (unsigned i = 0; i < topics; i++)
+        abandon_subscriber(flood_topic(i));
+    tenant_act_as(&n.w, NULL);
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        broker_set_free_space(n.w.b, kind,
+                              (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+    for (unsigned i = 0; i < 20; i++)
+        ck_assert_uint_eq(news_publish(&n, "", "", 60000), 0);
+    uint64_t kept_bytes = archive_bytes();
+    ck_assert_uint_gt(kept_bytes, DISK_BYTES / 16);
+    for (unsigned round = 0; round < 16; round++) {
+        for (unsigned i = 0; i < topics; i++)
+            ck_assert_uint_eq(news_publish_to(&n, flood_topic(i), "", "", 60000), 0);
+        news_advance(&n, 3);
+        ck_assert_uint_le(n.w.b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE],
+                          DISK_BYTES / 4);
+    }
+    ck_assert_uint_eq(archive_bytes(), kept_bytes);
+    ck_assert_uint_gt(broker_trimmed_bytes(n.w.b), DISK_BYTES);
+}
+END_TEST
+
 START_TEST(an_archive_manifest_counts_as_memory_and_shrinks)
 {
     broker_unbind(n.w.b, news_subscription(&n, "demo"));
@@ -204,6 +257,7 @@ suite_churn(void)
     tcase_add_test(tc, a_full_subscriber_catches_up_from_the_overflow);
     tcase_add_test(tc,
                    a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted);
+    tcase_add_test(tc, abandoned_subscribers_of_many_topics_share_one_limit);
     tcase_add_test(tc, pausing_a_subscriber_keeps_its_overflow);
     tcase_add_test(tc, an_archive_manifest_counts_as_memory_and_shrinks);
     tcase_add_test(tc, a_topic_frees_the_slots_of_deleted_subscriptions);
