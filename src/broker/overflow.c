@@ -2,6 +2,7 @@
 #include "broker/overflow.h"
 
 #include "base/mem.h"
+#include "broker/fanout.h"
 #include "broker/internal.h"
 #include "queue/tenant.h"
 #include "queue/topic.h"
@@ -101,6 +102,23 @@ find_largest(struct queue *const *topics, size_t count)
     return result;
 }
 
+/* Drops the segments that no subscriber needs, which would otherwise remain until the topic's next
+ * expiry step. It stops early only if the turn is over, so nothing unread is trimmed before them. */
+static void
+drop_unneeded(struct broker *b, struct queue *const *topics, size_t count)
+{
+    for (size_t i = 0; i < count && work_may_continue(b);) {
+        uint64_t before_bytes = overflow_bytes(topics[i]);
+        fanout_trim(b, leader_queue_of(topics[i]));
+        uint64_t dropped_bytes = before_bytes - overflow_bytes(topics[i]);
+        b->disk.overflow_bytes -= dropped_bytes;
+        if (dropped_bytes > 0)
+            work_charge(b, WORK_DECISION_STEPS);
+        else
+            i++;
+    }
+}
+
 bool
 overflow_trim(struct broker *b)
 {
@@ -115,8 +133,10 @@ overflow_trim(struct broker *b)
             topics[count++] = q;
         }
     }
-    if (b->disk.overflow_bytes > max_bytes)
+    if (b->disk.overflow_bytes > max_bytes) {
+        drop_unneeded(b, topics, count);
         qsort(topics, count, sizeof *topics, compare_by_owner);
+    }
     while (b->disk.overflow_bytes > max_bytes && work_may_continue(b)) {
         struct queue *q = find_largest(topics, count);
         b->disk.overflow_bytes -= disk_space_trim_segment(b, q, count);

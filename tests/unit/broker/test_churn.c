@@ -199,6 +199,30 @@ START_TEST(abandoned_subscribers_of_many_topics_share_one_limit)
 }
 END_TEST
 
+/* The smaller overflow is no longer needed, but the periodic sweep has not yet deleted it. */
+START_TEST(an_unneeded_overflow_is_dropped_before_an_unread_one)
+{
+    subscribe_without_archive();
+    abandon_subscriber("other");
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        broker_set_free_space(n.w.b, kind,
+                              (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+    for (unsigned i = 0; i < 30; i++) {
+        ck_assert_uint_eq(news_publish_to(&n, "other", "", "", 60000), 0);
+        news_advance(&n, 1);
+    }
+    broker_unbind(n.w.b, news_subscription(&n, DURABLE_PREFIX "app.other"));
+    for (unsigned i = 0; i < 60; i++) {
+        ck_assert_uint_eq(news_publish(&n, "", "", 60000), 0);
+        world_commit(&n.w);
+        world_tick(&n.w, 1);
+    }
+    ck_assert_uint_gt(archive_bytes(), 58 * 60000);
+    ck_assert_uint_eq(topic_archive_bytes(news_queue(&n, "other")->topic), 0);
+    ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
+}
+END_TEST
+
 START_TEST(an_archive_manifest_counts_as_memory_and_shrinks)
 {
     broker_unbind(n.w.b, news_subscription(&n, "demo"));
@@ -258,6 +282,7 @@ suite_churn(void)
     tcase_add_test(tc,
                    a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted);
     tcase_add_test(tc, abandoned_subscribers_of_many_topics_share_one_limit);
+    tcase_add_test(tc, an_unneeded_overflow_is_dropped_before_an_unread_one);
     tcase_add_test(tc, pausing_a_subscriber_keeps_its_overflow);
     tcase_add_test(tc, an_archive_manifest_counts_as_memory_and_shrinks);
     tcase_add_test(tc, a_topic_frees_the_slots_of_deleted_subscriptions);
