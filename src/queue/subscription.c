@@ -471,6 +471,7 @@ subscriptions_find_fault(const struct state *s)
 {
     uint64_t in_topics = 0;
     uint64_t connected = 0;
+    uint64_t subscribers = 0;
     uint64_t cost_bytes = 0;
     for (struct tree_node *n = tree_first(&s->subscriptions); n != NULL;
          n = tree_next(n)) {
@@ -483,6 +484,7 @@ subscriptions_find_fault(const struct state *s)
         if (!position_fits(sub->topic->topic, &sub->fields.position))
             return "a subscription's cursor is beyond the end of its topic";
         connected += sub->queue != NULL;
+        subscribers += name_is_subscriber(sub->fields.queue);
         cost_bytes += sub->fields.cost_bytes;
     }
     LIST_FOREACH (node, &s->queues) {
@@ -491,6 +493,7 @@ subscriptions_find_fault(const struct state *s)
         connected -= q->subscription_count;
     }
     return in_topics == s->subscriptions.count && connected == 0 &&
+                   subscribers == s->subscriber_count &&
                    cost_bytes == s->subscriptions_bytes
                ? NULL
                : "the counters of the subscriptions are wrong";
