@@ -324,7 +324,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The oldest archived messages were deleted to free disk space
-          description: Replays cannot cover the full archive-days period. holdfastctl notifications shows the remaining range.
+          description: Replays cannot cover the full archive-days period, or a JMS subscriber missed messages. See holdfastctl notifications.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#an-archive-was-trimmed
 
       - alert: HoldfastTaskEnded
