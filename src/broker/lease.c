@@ -199,14 +199,6 @@ set_lease(struct broker *b,
     return batch_open_number(b);
 }
 
-/* Returns the number of the message's next lease. Numbers wrap around and skip 0, which means
- * that a message was never leased. */
-static uint32_t
-next_lease(const struct message *m)
-{
-    return m->delivery.lease == UINT32_MAX ? 1 : m->delivery.lease + 1;
-}
-
 uint64_t
 lease_begin(struct broker *b,
             struct message *m,
@@ -215,8 +207,8 @@ lease_begin(struct broker *b,
             uint64_t attempt)
 {
     struct queue_totals *totals = &m->queue->totals;
-    struct record_lease lease = {m->id, next_lease(m), b->clock.time_ms + 1000 * secs,
-                                 credential, attempt};
+    struct record_lease lease = {m->id, lease_number_after(m->delivery.lease),
+                                 b->clock.time_ms + 1000 * secs, credential, attempt};
     totals->delivered++;
     totals->redelivered += m->deliveries > 0;
     return set_lease(b, m, RECORD_LEASE, &lease);
@@ -229,8 +221,9 @@ lease_extend(struct broker *b,
              bool is_renewed,
              struct credential credential)
 {
-    struct record_lease lease = {m->id, is_renewed ? next_lease(m) : m->delivery.lease,
-                                 b->clock.time_ms + 1000 * secs, credential, 0};
+    struct record_lease lease = {
+        m->id, is_renewed ? lease_number_after(m->delivery.lease) : m->delivery.lease,
+        b->clock.time_ms + 1000 * secs, credential, 0};
     return set_lease(b, m, RECORD_EXTEND, &lease);
 }
 

@@ -8,6 +8,7 @@
 #ifndef HF_QUEUE_INDEX_H
 #define HF_QUEUE_INDEX_H
 
+#include "queue/leased.h"
 #include "queue/state.h"
 
 /* A message's position: its queue, state, delivery order and all other fields that a
@@ -78,7 +79,8 @@ message_waiting_position(const struct message *m, uint64_t order, uint64_t ready
 static inline void
 position_invalidate_handle(struct message_position *position)
 {
-    position->delivery.lease += position->delivery.lease > 0;
+    if (position->delivery.lease > 0)
+        position->delivery.lease = lease_number_after(position->delivery.lease);
 }
 /* Restarts the message's retention period and time to live at now_ms. */
 static inline void

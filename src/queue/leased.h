@@ -30,4 +30,12 @@ struct message *leased_from(const struct queue *q, uint64_t until_ms, uint64_t o
 /* Returns the message whose lease ends next after that of m, or NULL. */
 struct message *leased_next(const struct message *m);
 
+/* Returns the lease number that follows `number`. Numbers wrap around and skip 0, which means
+ * that a message was never leased. */
+static inline uint32_t
+lease_number_after(uint32_t number)
+{
+    return number == UINT32_MAX ? 1 : number + 1;
+}
+
 #endif

@@ -7,6 +7,7 @@
 #include "broker/internal.h"
 #include "broker/link.h"
 #include "broker/metadata.h"
+#include "queue/index.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -271,6 +272,15 @@ START_TEST(a_delivery_count_does_not_wrap_around)
 }
 END_TEST
 
+/* The number 0 would mean that the message was never leased. */
+START_TEST(invalidating_the_last_lease_number_wraps_to_1)
+{
+    struct message_position position = {.delivery.lease = UINT32_MAX};
+    position_invalidate_handle(&position);
+    ck_assert_uint_eq(position.delivery.lease, 1);
+}
+END_TEST
+
 Suite *
 suite_churn(void)
 {
@@ -287,6 +297,7 @@ suite_churn(void)
     tcase_add_test(tc, an_archive_manifest_counts_as_memory_and_shrinks);
     tcase_add_test(tc, a_topic_frees_the_slots_of_deleted_subscriptions);
     tcase_add_test(tc, a_delivery_count_does_not_wrap_around);
+    tcase_add_test(tc, invalidating_the_last_lease_number_wraps_to_1);
     suite_add_tcase(suite, tc);
     return suite;
 }
