@@ -80,7 +80,8 @@ struct store_files {
                             struct segment_name name,
                             uint32_t size_bytes);
     /* sync fsyncs a file, sync_all fsyncs all files at once, and sync_names fsyncs the
-     * directory. A new file is durable only after its directory is fsynced too. */
+     * directory. A new file is durable only after its directory is fsynced too. sync
+     * returns ST_NOTFOUND if the file is missing. */
     enum status (*sync)(struct store_location ctx, struct segment_name name);
     enum status (*sync_all)(struct store_location ctx);
     enum status (*sync_names)(struct store_location ctx);

@@ -23,6 +23,7 @@
  *   broker has found them corrupt (invariant P4 in queue/backlog.h).
  * - K2: A sync job completes when all earlier bytes from the log are durable or dropped
  *   from the manifest. Only an archive store abandons bytes for lack of disk space.
+ *   The job does not wait for the repair of a file that was damaged after it was written.
  * - K3: Bytes that a file already contains are not written again.
  * - K4: When a snapshot is installed, each segment that differs from its manifest is
  *   verified again or deleted. The node may have written entries that the cluster has

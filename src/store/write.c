@@ -331,7 +331,11 @@ write_sync_step(struct segment_store *k)
         struct stored_segment *s = CONTAINER_OF(node, struct stored_segment, in_sync);
         enum status st =
             s->file_bytes == 0 ? ST_OK : k->files.sync(k->files.ctx, s->listed.name);
-        if (st != ST_OK) {
+        if (st == ST_NOTFOUND) {
+            /* A deleted file is damage, whichever operation notices it first. As a
+             * failed write, it would block every snapshot if no peer has a copy. */
+            segment_mark_suspect(k, s, s->end);
+        } else if (st != ST_OK) {
             if (record_failure(k, s, st))
                 s->is_beyond_retry = true;
             fetch_later(k, s); /* Do not retry a failing disk immediately. */

@@ -315,7 +315,6 @@ test("a lost overflow fails a default backup, but a lost archive does not", asyn
       await until(() => files().length > 0);
       for (const file of files()) rmSync(`${dir}/${file}`);
     }
-    assert.throws(() => ctl("archive", "verify", name));
   };
   for (const [name, archiveBytes] of [["news17", 0], ["news18", 1 << 30]]) {
     ctl("topic", "create", name, `archive-max-bytes=${archiveBytes}`, "max-messages=1");
@@ -323,8 +322,11 @@ test("a lost overflow fails a default backup, but a lost archive does not", asyn
     await publish(connection, topic(name), "1", "2");
   }
   await loseSegments("news18");
+  backup(); // The fsync for this backup's snapshot is the first operation that misses the file.
+  assert.throws(() => ctl("archive", "verify", "news18"));
   backup();
   await loseSegments("news17");
+  assert.throws(() => ctl("archive", "verify", "news17"));
   assert.throws(backup, /overflow is missing or corrupt/);
   for (const name of ["news17", "news18"]) ctl("topic", "delete", name, "--yes");
 });

@@ -234,6 +234,8 @@ sync_file(struct store_location ctx, struct segment_name name)
 {
     struct path path;
     int fd = open_file(path_of(&path, ctx, &name), O_RDONLY);
+    if (fd < 0 && errno == ENOENT)
+        return ST_NOTFOUND;
     bool is_done = fd >= 0 && fdatasync(fd) == 0;
     /* Drop the cached pages even after a failure. Otherwise pages that never reached
      * the disk would be read back as valid. */

@@ -141,6 +141,8 @@ sync_file(struct store_location ctx, struct segment_name name)
 {
     struct memfiles *m = ctx.base;
     struct memfile *f = file_of(m, name);
+    if (f->bytes.size == 0)
+        return ST_NOTFOUND;
     if (m->fails_syncs)
         return ST_IO;
     copy(&f->synced, &f->bytes);

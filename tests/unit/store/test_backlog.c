@@ -353,6 +353,18 @@ START_TEST(a_new_node_gets_a_message_whose_body_is_corrupt_everywhere)
 }
 END_TEST
 
+START_TEST(a_segment_that_is_lost_before_its_fsync_does_not_make_the_disk_full)
+{
+    for (size_t i = 0; i < STORES; i++)
+        bytes_clear(file(&t.nodes[i], OPEN));
+    store_node_sync(a);
+    stores_run(&t, 20000);
+    ck_assert(!a->status.is_full);
+    ck_assert(a->has_synced);
+    ck_assert_uint_eq(a->status.report.lost, 1);
+}
+END_TEST
+
 START_TEST(a_segment_that_no_node_has_reads_as_zeros)
 {
     for (struct store_node *n = a; n <= c; n++)
@@ -515,6 +527,8 @@ backlog_store_suite(void)
     tcase_add_test(
         tc, a_suspect_read_returns_corrupt_bytes_only_if_no_node_can_repair_them);
     tcase_add_test(tc, a_new_node_gets_a_message_whose_body_is_corrupt_everywhere);
+    tcase_add_test(tc,
+                   a_segment_that_is_lost_before_its_fsync_does_not_make_the_disk_full);
     tcase_add_test(tc, a_segment_that_no_node_has_reads_as_zeros);
     tcase_add_test(tc, a_low_disk_counts_as_full_and_loses_no_file);
     tcase_add_loop_test(tc, statistics_alone_do_not_make_a_low_disk_full, 0, 2);

@@ -485,6 +485,22 @@ START_TEST(a_full_disk_blocks_snapshots_only_until_the_peers_have_copies)
 }
 END_TEST
 
+START_TEST(a_file_that_is_deleted_before_its_fsync_does_not_block_the_sync)
+{
+    bool is_lost = _i == 1;
+    for (size_t i = 0; i < (is_lost ? STORES : 1); i++)
+        bytes_clear(memfiles_bytes(&t.nodes[i].files, stores_segment(&t, 1, 0).name));
+    store_node_sync(a);
+    stores_run(&t, 20000);
+    ck_assert(a->has_synced);
+    ck_assert(!a->status.is_failing);
+    ck_assert_uint_eq(a->status.damaged_total, 1);
+    ck_assert_uint_eq(a->status.report.lost, is_lost);
+    if (!is_lost)
+        assert_complete(a);
+}
+END_TEST
+
 START_TEST(a_write_that_failed_on_every_node_is_retried)
 {
     a->files.fails_writes = b->files.fails_writes = c->files.fails_writes = true;
@@ -564,6 +580,8 @@ store_suite(void)
     tcase_add_test(tc, the_largest_topic_is_evicted_first_and_a_small_one_is_spared);
     tcase_add_test(tc, a_full_disk_blocks_snapshots_only_until_the_peers_have_copies);
     tcase_add_test(tc, a_corrupt_body_in_a_salvaged_log_stays_intact_in_the_archive);
+    tcase_add_loop_test(
+        tc, a_file_that_is_deleted_before_its_fsync_does_not_block_the_sync, 0, 2);
     tcase_add_test(tc, a_write_that_failed_on_every_node_is_retried);
     tcase_add_test(tc, a_leader_without_archive_space_keeps_the_segment_being_replayed);
     tcase_add_test(tc, a_silent_peer_does_not_delay_every_segment);
