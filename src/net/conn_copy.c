@@ -22,16 +22,38 @@ has_capacity(const struct thread_budget *s)
     return s->pending_output_bytes <= s->pending_output_max / 3 * 2;
 }
 
-/* A tenant with almost no output does not wait behind one that holds most of the budget. All other
- * tenants together stay near an eighth, which fits beside the copies of clients that read. */
 static bool
-may_overtake(const struct thread_budget *s, const struct budget_tenant *t)
+has_small_tenant(const struct thread_budget *s, const struct conn *c)
 {
-    if (t->output_bytes > s->pending_output_max / 64)
-        return false;
+    return c->tenant->output_bytes <= s->pending_output_max / 64;
+}
+
+/* Returns true if small tenants need not wait, because one tenant holds most of the output. All
+ * other tenants together stay near an eighth of the budget, so that tenant regains capacity if its
+ * clients read. The last eighth stays free, so that the copy does not cause an eviction.
+ *
+ * Overtaking does not update copied_ms, or it would keep stalled clients from being evicted. */
+static bool
+allows_overtaking(const struct thread_budget *s)
+{
     uint64_t largest_bytes = conn_largest_tenant_output(s);
     return largest_bytes > s->pending_output_max / 3 &&
-           s->pending_output_bytes <= largest_bytes + s->pending_output_max / 8;
+           s->pending_output_bytes <= largest_bytes + s->pending_output_max / 8 &&
+           s->pending_output_bytes <= s->pending_output_max / 8 * 7;
+}
+
+/* Returns the first waiting connection that may copy now, or NULL. O(waiting connections). */
+static struct conn *
+find_copier(const struct thread_budget *s)
+{
+    if (!has_capacity(s) && !allows_overtaking(s))
+        return NULL;
+    LIST_FOREACH (node, &s->copies) {
+        struct conn *c = CONTAINER_OF(node, struct conn, in_copies);
+        if (has_capacity(s) || has_small_tenant(s, c))
+            return c;
+    }
+    return NULL;
 }
 
 bool
@@ -45,7 +67,7 @@ conn_may_copy(struct conn *c)
         s->copier = NULL; /* The permission is for one copy only. */
         return true;
     }
-    if (may_overtake(s, c->tenant))
+    if (has_small_tenant(s, c) && allows_overtaking(s))
         return true;
     if (is_first) {
         s->copied_ms = worker_now_ms(w);
@@ -67,8 +89,10 @@ conn_next_copier(struct worker *w, bool has_time)
     timers_set(&w->timers, &s->copy_timer, now_ms + POLL_INTERVAL_MS);
     if (has_capacity(s))
         s->copied_ms = now_ms;
-    if (has_capacity(s) && has_time)
-        s->copier = CONTAINER_OF(list_pop_front(&s->copies), struct conn, in_copies);
+    if (has_time)
+        s->copier = find_copier(s);
+    if (s->copier != NULL)
+        list_remove(&s->copier->in_copies);
     else if (now_ms >= s->copied_ms + PATIENCE_MS)
         conn_evict(w, s->pending_output_max / 2);
     return s->copier;

@@ -358,26 +358,92 @@ START_TEST(connection_ids_wrap_within_their_thread_and_skip_open_connections)
 }
 END_TEST
 
+/* A thread with an output budget of 100 MiB, and one connection for each of two tenants. */
+static struct {
+    struct worker worker;
+    struct budget_tenant small_tenant;
+    struct budget_tenant large_tenant;
+    struct conn small;
+    struct conn large;
+} copies;
+
+static void
+set_output(uint64_t large_tenant_mib, uint64_t total_mib)
+{
+    copies.large_tenant.output_bytes = large_tenant_mib << 20;
+    copies.worker.budget.pending_output_bytes = total_mib << 20;
+}
+
+/* Makes the large tenant's connection wait for permission to copy. */
+static void
+set_up_copies(void)
+{
+    struct worker *w = &copies.worker;
+    memset(&copies, 0, sizeof(copies));
+    copies.small.worker = copies.large.worker = w;
+    copies.small.tenant = &copies.small_tenant;
+    copies.large.tenant = &copies.large_tenant;
+    w->tick.now_ms = 1000;
+    w->budget.pending_output_max = 100u << 20;
+    heap_init(&w->timers.heap);
+    list_init(&w->budget.copies);
+    list_init(&w->budget.tenants);
+    list_push_back(&w->budget.tenants, &copies.large_tenant.in_tenants);
+    set_output(70, 70);
+    ck_assert(!conn_may_copy(&copies.large));
+}
+
+static void
+tear_down_copies(void)
+{
+    timers_clear(&copies.worker.timers, &copies.worker.budget.copy_timer);
+    heap_fini(&copies.worker.timers.heap);
+}
+
 START_TEST(a_small_tenant_converts_a_message_while_a_large_one_waits)
 {
-    static struct worker w;
-    static struct budget_tenant small;
-    static struct budget_tenant large = {.output_bytes = 70u << 20};
-    static struct conn waiting = {.worker = &w, .tenant = &large, .state = CONN_OPEN};
-    static struct conn c = {.worker = &w, .tenant = &small, .state = CONN_OPEN};
-    w.budget.pending_output_max = 100u << 20;
-    w.budget.pending_output_bytes = large.output_bytes;
-    list_init(&w.budget.tenants);
-    list_push_back(&w.budget.tenants, &large.in_tenants);
-    list_init(&w.budget.copies);
-    list_push_back(&w.budget.copies, &waiting.in_copies);
-    ck_assert(conn_may_copy(&c) && !conn_may_copy(&waiting));
-    w.budget.pending_output_bytes = 85u << 20;
-    ck_assert(!conn_may_copy(&c));
+    ck_assert(conn_may_copy(&copies.small) && !conn_may_copy(&copies.large));
+    set_output(70, 85);
+    ck_assert(!conn_may_copy(&copies.small));
     /* If many small tenants have filled the budget, they all wait in order. */
-    w.budget.pending_output_bytes = 70u << 20;
-    large.output_bytes = 1u << 20;
-    ck_assert(!conn_may_copy(&c));
+    set_output(1, 70);
+    ck_assert(!conn_may_copy(&copies.small));
+}
+END_TEST
+
+START_TEST(a_small_tenant_waits_if_its_copy_could_cause_an_eviction)
+{
+    set_output(95, 99);
+    ck_assert(!conn_may_copy(&copies.small));
+    ck_assert_ptr_null(conn_next_copier(&copies.worker, true));
+}
+END_TEST
+
+START_TEST(a_waiting_small_tenant_overtakes_when_it_has_read_its_output)
+{
+    struct worker *w = &copies.worker;
+    copies.small_tenant.output_bytes = 2u << 20;
+    ck_assert(!conn_may_copy(&copies.small));
+    ck_assert_ptr_null(conn_next_copier(w, true));
+    copies.small_tenant.output_bytes = 0;
+    ck_assert_ptr_null(conn_next_copier(w, false));
+    ck_assert_ptr_eq(conn_next_copier(w, true), &copies.small);
+    ck_assert(conn_may_copy(&copies.small));
+    ck_assert_ptr_null(conn_next_copier(w, true));
+}
+END_TEST
+
+START_TEST(only_progress_of_the_large_tenant_postpones_its_eviction)
+{
+    struct worker *w = &copies.worker;
+    w->tick.now_ms = 2000;
+    ck_assert(conn_may_copy(&copies.small));
+    ck_assert_uint_eq(w->budget.copied_ms, 1000);
+    /* The large tenant's clients read, while the others hold all that they can get. */
+    set_output(53, 66);
+    ck_assert(!conn_may_copy(&copies.small));
+    ck_assert_ptr_eq(conn_next_copier(w, true), &copies.large);
+    ck_assert_uint_eq(w->budget.copied_ms, 2000);
 }
 END_TEST
 
@@ -436,8 +502,14 @@ suite_limits(void)
     tcase_add_test(t, new_size_limit_applies_to_open_connections);
     tcase_add_test(t, invalid_frames_close_with_the_matching_code);
     tcase_add_test(t, invalid_compressed_data_closes_with_1011);
-    tcase_add_test(t, a_small_tenant_converts_a_message_while_a_large_one_waits);
     tcase_add_test(t, unread_replies_pause_and_drop_a_client_but_deliveries_do_not);
+    suite_add_tcase(s, t);
+    t = tcase_create("copies");
+    tcase_add_checked_fixture(t, set_up_copies, tear_down_copies);
+    tcase_add_test(t, a_small_tenant_converts_a_message_while_a_large_one_waits);
+    tcase_add_test(t, a_small_tenant_waits_if_its_copy_could_cause_an_eviction);
+    tcase_add_test(t, a_waiting_small_tenant_overtakes_when_it_has_read_its_output);
+    tcase_add_test(t, only_progress_of_the_large_tenant_postpones_its_eviction);
     suite_add_tcase(s, t);
     t = tcase_create("ids");
     tcase_add_test(t,
