@@ -288,6 +288,38 @@ export const ACTIONS = {
 
   // --- Shortages. A short run performs these last, so that the other actions are not rejected ---
 
+  // JMS topics have no archive, so the subscribers that never read fall behind into the overflows.
+  async "topic stalled-subscribers"({ tenant, name, random, volume, width, repeat }) {
+    const [prefix, size] = [name(`stalled${random.between(0, 1e6)}`), random.pick([250000, 900000, 900000])];
+    const topics = Array.from({ length: random.between(3, 5) }, (_, i) => ({ address: `${prefix}-${i}`, capabilities: ["topic"] }));
+    const [publisher, senders] = [await tenant.amqp(), []];
+    for (const topic of topics) senders.push(await publisher.senderTo(topic));
+    const stalled = await repeat(Math.min(200, width) / topics.length, async () => {
+      const connection = await tenant.amqp();
+      for (const source of topics) await connection.receiver("", { source, credit_window: 1000 });
+      connection.socket.pause();
+    });
+    // The healthy subscriber has another access key.
+    const healthy = await tenant.test.operator.amqp();
+    let received = 0;
+    try {
+      for (const topic of topics) {
+        await receive(healthy, topic, 4, (delivery, receiver) => {
+          delivery.accept();
+          receiver.add_credit(1);
+          received++;
+          healthy.wake();
+        });
+      }
+      const sent = await repeat(volume / size, (i) => senders[i % senders.length].send({ body: data(size), durable: true }));
+      await healthy.when("last message", () => received >= sent.length).catch((error) => tenant.test.log(`${prefix}: ${error.message}`));
+      tenant.test.log(`${prefix}: received ${received} of ${sent.length} messages beside ${stalled.length * topics.length} stalled subscribers`);
+      return stalled.length > 0 && sent.length > 0 && received >= sent.length;
+    } finally {
+      if (!healthy.error) healthy.end();
+    }
+  },
+
   // Takes all the memory that the tenant can get. One queue alone would reach its own limit first.
   async "consumer hoarding"({ tenant, name, fill }) {
     const [connection, sent] = [await tenant.amqp(), []];
