@@ -128,7 +128,8 @@ broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     work_start(b, WORK_OTHER, "new-leader");
     publish_rate_begin(b);
     LIST_FOREACH (node, &s->queues)
-        leader_queue_new(b, CONTAINER_OF(node, struct queue, in_state));
+        leader_queue_new(b, CONTAINER_OF(node, struct queue, in_state))->acked_ms =
+            b->clock.time_ms;
     LIST_FOREACH (node, &s->queues)
         if (s->has_damaged)
             admin_dead_letter_damaged(

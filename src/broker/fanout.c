@@ -392,9 +392,11 @@ fanout_trim(struct broker *b, struct leader_queue *lq)
 {
     struct queue *q = lq->queue;
     const struct topic *t = q->topic;
-    uint64_t max_bytes = overflow_archive_max_bytes(b, q);
-    uint64_t needed_from =
-        q->settings[SETTING_ARCHIVE_MAX_BYTES] > 0 ? 0 : overflow_needed_from(q);
+    bool is_overflow = q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0;
+    /* overflow_trim() limits the size of an overflow. */
+    uint64_t max_bytes =
+        is_overflow ? UINT64_MAX : q->settings[SETTING_ARCHIVE_MAX_BYTES];
+    uint64_t needed_from = is_overflow ? overflow_needed_from(q) : 0;
     uint32_t count = 0;
     for (; count < t->count - t->first && count < LIMIT_BULK_MESSAGES; count++) {
         const struct archive_segment *segment = &t->segments[t->first + count];

@@ -79,6 +79,7 @@ struct leader_queue {
      * (broker/isolation.h). */
     uint64_t isolation_round_ms;
     uint64_t used_ms;   /* When the queue last had a client, request or message. */
+    uint64_t acked_ms;  /* The time of the last ack or leader change, or 0. */
     uint64_t polled_ms; /* When the queue last had a receive request, or 0. */
     /* The consumers whose disconnected sessions are saved for a resume, ordered by
      * expiry. */

@@ -12,6 +12,8 @@
 /* The parts of the disk for all overflows, and for the backlogs of all JMS subscribers. */
 #define OVERFLOW_DIVISOR 4
 #define BACKLOGS_DIVISOR 32
+/* A subscriber counts as reading for this long after an ack or a leader change. */
+#define READING_MS       60000
 
 static uint64_t
 total_max_bytes(const struct broker *b)
@@ -69,30 +71,64 @@ overflow_archived(struct broker *b, const struct queue *topic, uint64_t size_byt
     return b->disk.overflow_bytes > total_max_bytes(b);
 }
 
+static bool
+is_reading(const struct broker *b, const struct queue *q)
+{
+    const struct leader_queue *lq = leader_queue_of(q);
+    return (lq->acked_ms != 0 && b->clock.time_ms < lq->acked_ms + READING_MS) ||
+           (q->counts.messages == 0 && leader_queue_has_demand(lq));
+}
+
+/* Returns the size of the topic's oldest segments that no reading subscriber needs. */
+static uint64_t
+abandoned_bytes(const struct broker *b, const struct queue *topic)
+{
+    const struct topic *t = topic->topic;
+    uint64_t from = t->end.position;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        if (sub->fields.position.is_behind && !sub->fields.position.is_paused &&
+            sub->queue != NULL && is_reading(b, sub->queue))
+            from = min_u64(from, sub->fields.position.cursor.position);
+    }
+    if (from == t->end.position)
+        return topic_archive_bytes(t);
+    const struct archive_segment *needed = topic_segment_at(t, from);
+    return needed == NULL
+               ? 0
+               : needed->start.position - t->segments[t->first].start.position;
+}
+
+struct candidate {
+    struct queue *topic;
+    uint64_t abandoned_bytes;
+};
+
 static int
 compare_by_owner(const void *left, const void *right)
 {
-    const struct queue *x = *(const struct queue *const *)left;
-    const struct queue *y = *(const struct queue *const *)right;
+    const struct queue *x = ((const struct candidate *)left)->topic;
+    const struct queue *y = ((const struct candidate *)right)->topic;
     if (x->tenant->account != y->tenant->account)
         return x->tenant->account < y->tenant->account ? -1 : 1;
     return (x->number > y->number) - (x->number < y->number);
 }
 
-/* Returns the topic with the largest overflow among those of the owner whose overflows are the
- * largest in sum. The topics must be sorted by owner, and one of them must have an overflow. */
-static struct queue *
-find_largest(struct queue *const *topics, size_t count)
+/* Returns the largest candidate of the owner whose candidates are the largest in sum. They must be
+ * sorted by owner, and one of them must have abandoned bytes. */
+static struct candidate *
+find_largest(struct candidate *candidates, size_t count)
 {
-    struct queue *result = NULL;
+    struct candidate *result = NULL;
     uint64_t most_bytes = 0;
-    for (size_t i = 0; i < count;) {
-        struct queue *largest = topics[i];
+    for (struct candidate *c = candidates; c < candidates + count;) {
+        struct candidate *largest = c;
         uint64_t owner_bytes = 0;
-        for (; i < count && topics[i]->tenant == largest->tenant; i++) {
-            owner_bytes += overflow_bytes(topics[i]);
-            if (overflow_bytes(topics[i]) > overflow_bytes(largest))
-                largest = topics[i];
+        for (; c < candidates + count && c->topic->tenant == largest->topic->tenant;
+             c++) {
+            owner_bytes += c->abandoned_bytes;
+            if (c->abandoned_bytes > largest->abandoned_bytes)
+                largest = c;
         }
         if (owner_bytes > most_bytes) {
             most_bytes = owner_bytes;
@@ -105,42 +141,43 @@ find_largest(struct queue *const *topics, size_t count)
 /* Drops the segments that no subscriber needs, which would otherwise remain until the topic's next
  * expiry step. It stops early only if the turn is over, so nothing unread is trimmed before them. */
 static void
-drop_unneeded(struct broker *b, struct queue *const *topics, size_t count)
+drop_unneeded(struct broker *b, struct queue *topic)
 {
-    for (size_t i = 0; i < count && work_may_continue(b);) {
-        uint64_t before_bytes = overflow_bytes(topics[i]);
-        fanout_trim(b, leader_queue_of(topics[i]));
-        uint64_t dropped_bytes = before_bytes - overflow_bytes(topics[i]);
-        b->disk.overflow_bytes -= dropped_bytes;
-        if (dropped_bytes > 0)
+    uint64_t before_bytes = UINT64_MAX;
+    while (overflow_bytes(topic) < before_bytes && work_may_continue(b)) {
+        before_bytes = overflow_bytes(topic);
+        fanout_trim(b, leader_queue_of(topic));
+        if (overflow_bytes(topic) < before_bytes)
             work_charge(b, WORK_DECISION_STEPS);
-        else
-            i++;
     }
 }
 
 bool
 overflow_trim(struct broker *b)
 {
-    struct queue **topics = mem_alloc(b->state->queue_count * sizeof *topics);
-    size_t count = 0;
     uint64_t max_bytes = total_max_bytes(b);
+    b->disk.overflow_bytes = b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE];
+    if (b->disk.overflow_bytes <= max_bytes)
+        return false;
+    struct candidate *candidates =
+        mem_alloc(b->state->queue_count * sizeof *candidates);
+    size_t count = 0;
     b->disk.overflow_bytes = 0;
     LIST_FOREACH (node, &b->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (overflow_bytes(q) > 0) {
-            b->disk.overflow_bytes += overflow_bytes(q);
-            topics[count++] = q;
-        }
+        if (overflow_bytes(q) == 0)
+            continue;
+        drop_unneeded(b, q);
+        candidates[count] = (struct candidate){q, abandoned_bytes(b, q)};
+        b->disk.overflow_bytes += candidates[count++].abandoned_bytes;
     }
-    if (b->disk.overflow_bytes > max_bytes) {
-        drop_unneeded(b, topics, count);
-        qsort(topics, count, sizeof *topics, compare_by_owner);
-    }
+    qsort(candidates, count, sizeof *candidates, compare_by_owner);
     while (b->disk.overflow_bytes > max_bytes && work_may_continue(b)) {
-        struct queue *q = find_largest(topics, count);
-        b->disk.overflow_bytes -= disk_space_trim_segment(b, q, count);
+        struct candidate *c = find_largest(candidates, count);
+        uint64_t size_bytes = disk_space_trim_segment(b, c->topic, count);
+        c->abandoned_bytes -= size_bytes;
+        b->disk.overflow_bytes -= size_bytes;
     }
-    mem_free(topics);
+    mem_free(candidates);
     return b->disk.overflow_bytes > max_bytes;
 }

@@ -4,8 +4,10 @@
  * is full, it falls behind as it would on a topic with an archive. The topic then archives its
  * messages until all subscribers have caught up. That temporary archive is the topic's overflow.
  *
- * All overflows together can use a quarter of the disk. Beyond that, the largest is trimmed, and its
- * subscribers miss the oldest messages, which are counted and reported (broker/backfill.h). */
+ * A subscriber that still reads never loses a message for lack of space: publishes are rejected
+ * instead (broker/disk_space.h). The segments that only other subscribers need are abandoned. Those
+ * of all topics share a quarter of the disk. Beyond that, their subscribers miss the oldest messages,
+ * which are counted and reported (broker/backfill.h). */
 #ifndef HF_BROKER_OVERFLOW_H
 #define HF_BROKER_OVERFLOW_H
 

@@ -106,6 +106,8 @@ settle_message(struct broker *b,
                bool is_ack)
 {
     struct queue_totals *totals = &lq->queue->totals;
+    if (is_ack)
+        lq->acked_ms = b->clock.time_ms;
     totals->acked += is_ack;
     totals->nacked += !is_ack;
     totals->dead_for[DEAD_NACK] += !is_ack;

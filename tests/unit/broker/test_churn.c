@@ -7,7 +7,9 @@
 #include "broker/internal.h"
 #include "broker/link.h"
 #include "broker/metadata.h"
+#include "broker/settle.h"
 #include "queue/index.h"
+#include "queue/waiting.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -144,6 +146,35 @@ START_TEST(a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted)
     ck_assert_uint_gt(held, count / 10);
     ck_assert_uint_eq(news_subscription(&n, DURABLE)->fields.position.missed,
                       count - held);
+}
+END_TEST
+
+/* The subscriber counts as reading because of an ack, or because a new leader cannot know. */
+START_TEST(a_slow_subscriber_loses_nothing_until_it_stops)
+{
+    subscribe_without_archive();
+    news_publish_many(&n, 1);
+    struct queue *q = news_queue(&n, DURABLE);
+    if (_i == 0) {
+        (void)settle_message(n.w.b, leader_queue_of(q), waiting_first(q), true);
+    } else {
+        world_fail_over(&n.w);
+    }
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        broker_set_free_space(n.w.b, kind,
+                              (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+    while (news_publish(&n, "", "", 60000) == 0) {
+        news_advance(&n, 1);
+        ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
+    }
+    ck_assert_uint_gt(archive_bytes(), DISK_BYTES / 2);
+    world_tick(&n.w, 60000);
+    broker_set_free_space(
+        n.w.b, STORE_ARCHIVE,
+        (struct disk_space){DISK_BYTES - (int64_t)archive_bytes(), DISK_BYTES / 3});
+    news_advance(&n, 20);
+    ck_assert_uint_le(archive_bytes(), DISK_BYTES / 4);
+    ck_assert_uint_eq(news_publish(&n, "", "", 60000), 0);
 }
 END_TEST
 
@@ -293,6 +324,7 @@ suite_churn(void)
                    a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted);
     tcase_add_test(tc, abandoned_subscribers_of_many_topics_share_one_limit);
     tcase_add_test(tc, an_unneeded_overflow_is_dropped_before_an_unread_one);
+    tcase_add_loop_test(tc, a_slow_subscriber_loses_nothing_until_it_stops, 0, 2);
     tcase_add_test(tc, pausing_a_subscriber_keeps_its_overflow);
     tcase_add_test(tc, an_archive_manifest_counts_as_memory_and_shrinks);
     tcase_add_test(tc, a_topic_frees_the_slots_of_deleted_subscriptions);
