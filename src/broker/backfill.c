@@ -146,6 +146,12 @@ subscription_has_capacity(const struct broker *b, const struct subscription *sub
            capacity.bytes > admitted->memory_bytes;
 }
 
+bool
+subscription_may_catch_up(const struct broker *b, const struct subscription *sub)
+{
+    return has_capacity(capacity_of(b, sub, 3));
+}
+
 unsigned
 subscription_full_code(const struct broker *b, const struct subscription *sub)
 {
@@ -780,9 +786,7 @@ catch_up_step(struct broker *b, struct catch_up *catch_up)
     struct subscription_position position = sub->fields.position;
     struct step step = {
         .sub = sub,
-        /* Read only when the queue is less than three quarters full. Otherwise the
-         * subscription would fall behind again immediately. */
-        .may_read = has_capacity(capacity_of(b, sub, 3)),
+        .may_read = subscription_may_catch_up(b, sub),
         .from_ms = position.from_ms,
         .capacity = capacity_of(b, sub, 4),
         .cursor = next_retained(t, position.cursor),

@@ -93,6 +93,9 @@ topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t f
 /* Returns true if the subscription's queue, which must exist, can accept one more message of any
  * size. */
 bool subscription_has_capacity(const struct broker *b, const struct subscription *sub);
+/* Returns true if the subscription's queue, which must exist, is less than three quarters full. If a
+ * fuller one caught up, it would fall behind again immediately. */
+bool subscription_may_catch_up(const struct broker *b, const struct subscription *sub);
 /* Returns the error code that names the limit for which subscription_has_capacity() is false. */
 unsigned subscription_full_code(const struct broker *b, const struct subscription *sub);
 /* Returns true if the subscription's queue, which must exist, holds so few messages that its

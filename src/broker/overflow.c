@@ -2,6 +2,7 @@
 #include "broker/overflow.h"
 
 #include "base/mem.h"
+#include "broker/backfill.h"
 #include "broker/fanout.h"
 #include "broker/internal.h"
 #include "queue/tenant.h"
@@ -72,11 +73,13 @@ overflow_archived(struct broker *b, const struct queue *topic, uint64_t size_byt
 }
 
 static bool
-is_reading(const struct broker *b, const struct queue *q)
+is_reading(const struct broker *b, const struct subscription *sub)
 {
+    const struct queue *q = sub->queue;
     const struct leader_queue *lq = leader_queue_of(q);
     return (lq->acked_ms != 0 && b->clock.time_ms < lq->acked_ms + READING_MS) ||
-           (q->counts.messages == 0 && leader_queue_has_demand(lq));
+           (q->counts.in_flight == 0 && leader_queue_has_demand(lq) &&
+            subscription_may_catch_up(b, sub));
 }
 
 /* Returns the size of the topic's oldest segments that no reading subscriber needs. */
@@ -88,7 +91,7 @@ abandoned_bytes(const struct broker *b, const struct queue *topic)
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
         if (sub->fields.position.is_behind && !sub->fields.position.is_paused &&
-            sub->queue != NULL && is_reading(b, sub->queue))
+            sub->queue != NULL && is_reading(b, sub))
             from = min_u64(from, sub->fields.position.cursor.position);
     }
     if (from == t->end.position)

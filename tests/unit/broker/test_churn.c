@@ -178,6 +178,28 @@ START_TEST(a_slow_subscriber_loses_nothing_until_it_stops)
 }
 END_TEST
 
+/* The queue holds messages that its consumer cannot take. If they fill it, it cannot catch up. */
+START_TEST(a_waiting_subscriber_is_trimmed_only_if_it_is_full)
+{
+    bool is_full = _i == 1;
+    subscribe_without_archive();
+    for (unsigned i = 0; i < DISK_BYTES / 2 / 60000; i++) {
+        ck_assert_uint_eq(news_publish(&n, "", "", 60000), 0);
+        news_advance(&n, 1);
+    }
+    struct queue *q = news_queue(&n, DURABLE);
+    struct leader_queue *lq = leader_queue_of(q);
+    ck_assert_uint_eq(q->counts.messages, 2);
+    news_set(&n, DURABLE, SETTING_MAX_MESSAGES, is_full ? 2 : 100);
+    broker_set_free_space(n.w.b, STORE_ARCHIVE,
+                          (struct disk_space){DISK_BYTES / 2, DISK_BYTES / 3});
+    lq->ready_selective++;
+    disk_space_trim(n.w.b);
+    lq->ready_selective--;
+    ck_assert_int_eq(broker_trimmed_bytes(n.w.b) > 0, is_full);
+}
+END_TEST
+
 static const char *
 flood_topic(unsigned index)
 {
@@ -325,6 +347,7 @@ suite_churn(void)
     tcase_add_test(tc, abandoned_subscribers_of_many_topics_share_one_limit);
     tcase_add_test(tc, an_unneeded_overflow_is_dropped_before_an_unread_one);
     tcase_add_loop_test(tc, a_slow_subscriber_loses_nothing_until_it_stops, 0, 2);
+    tcase_add_loop_test(tc, a_waiting_subscriber_is_trimmed_only_if_it_is_full, 0, 2);
     tcase_add_test(tc, pausing_a_subscriber_keeps_its_overflow);
     tcase_add_test(tc, an_archive_manifest_counts_as_memory_and_shrinks);
     tcase_add_test(tc, a_topic_frees_the_slots_of_deleted_subscriptions);
