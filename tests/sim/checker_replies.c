@@ -188,7 +188,8 @@ reported_dlq_deleted(struct sim *s, const struct op *op, unsigned code)
         m->dlq_deleted_us = s->now_us;
         return;
     }
-    if (code != FAILURE_NO_MESSAGE || is_certainly_dead(s, m, op, 1))
+    if (code == FAILURE_NO_MESSAGE ? is_certainly_dead(s, m, op, 1)
+                                   : !sim_lacked_memory(s, code))
         sim_violation(s, "fresh-reads: dead m%llu: deldlqmsg refused with %u",
                       key_of(m), code);
     m->dlq_tries--;
