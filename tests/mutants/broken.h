@@ -182,6 +182,7 @@ enum broken {
     /* The mutants of tests/sim/checker_dispatch.c. */
     BROKEN_QUEUE_PAUSE,
     BROKEN_ACK_TIMEOUT,
+    BROKEN_LINK_KEPT,
     BROKEN_SHARED_LOSS,
     BROKEN_NODE_LOSS,
 

@@ -70,6 +70,28 @@ offset_ms_of(const struct sim *s, const struct sim_node *n)
                      sim_true_ms(s));
 }
 
+static void
+record_tick(struct sim_epoch *epoch, uint64_t now_us, uint64_t time_ms)
+{
+    uint64_t expected_ms = max_u64(epoch->last_ms, epoch->began_ms) +
+                           (now_us - max_u64(epoch->last_us, epoch->began_us)) / 1000;
+    if (time_ms > expected_ms + ROUNDING_MS)
+        epoch->steps[epoch->step_count++ % SIM_CLOCK_STEPS] =
+            (struct sim_clock_step){expected_ms, time_ms};
+    epoch->last_ms = time_ms;
+    epoch->last_us = now_us;
+}
+
+uint64_t
+sim_elapsed_ms(const struct sim_epoch *epoch, uint64_t from_ms, uint64_t to_ms)
+{
+    uint64_t elapsed_ms = excess_u64(to_ms, from_ms);
+    for (unsigned i = 0; i < SIM_CLOCK_STEPS; i++)
+        elapsed_ms -= excess_u64(min_u64(to_ms, epoch->steps[i].to_ms),
+                                 max_u64(from_ms, epoch->steps[i].from_ms));
+    return elapsed_ms;
+}
+
 void
 sim_check_clock(struct sim *s, const struct sim_node *n)
 {
@@ -81,7 +103,7 @@ sim_check_clock(struct sim *s, const struct sim_node *n)
     int64_t offset_ms = offset_ms_of(s, n);
     if (time_ms < epoch->last_ms || time_ms < replica_state(n->replica)->timestamp_ms)
         sim_violation(s, "clock-monotonic: cluster time went back on node %u", n->id);
-    epoch->last_ms = time_ms;
+    record_tick(epoch, s->now_us, time_ms);
     if (offset_ms > s->clock.max_offset_ms + ROUNDING_MS)
         sim_violation(s,
                       "clock-minority: cluster time is %lld ms ahead of the majority",

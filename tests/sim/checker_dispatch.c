@@ -98,22 +98,23 @@ dispatch_check_return(struct sim *s,
 }
 
 void
-dispatch_check_overdue(struct sim *s, const struct state *state, uint64_t began_ms)
+dispatch_check_overdue(struct sim *s,
+                       const struct state *state,
+                       const struct sim_epoch *epoch)
 {
     const struct queue *q = state_queue_by_name(state, slice_from_text(LINKS_QUEUE));
-    uint64_t limit_ms = 1000 * ACK_TIMEOUT_SECS + LATE_MS;
-    if (q == NULL || q->leader == NULL || q->settings[SETTING_ACK_TIMEOUT_SECS] == 0 ||
-        state->timestamp_ms < began_ms + limit_ms ||
-        state->timestamp_ms < q->changed_ms + LATE_MS)
+    if (q == NULL || q->leader == NULL || q->settings[SETTING_ACK_TIMEOUT_SECS] == 0)
         return;
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
          n = tree_next(n)) {
         const struct list_node *first =
             list_first(&CONTAINER_OF(n, struct session, in_session_order)->unacked);
-        if (first != NULL &&
-            state->timestamp_ms >
-                CONTAINER_OF(first, struct message, in_unacked)->delivered_ms +
-                    limit_ms)
+        if (first == NULL)
+            continue;
+        const struct message *m = CONTAINER_OF(first, struct message, in_unacked);
+        uint64_t since_ms = max_u64(m->delivered_ms, epoch->began_ms);
+        uint64_t due_ms = max_u64(since_ms + 1000 * ACK_TIMEOUT_SECS, q->changed_ms);
+        if (sim_elapsed_ms(epoch, due_ms, state->timestamp_ms) > LATE_MS)
             sim_violation(s, "ack-timeout: a message is in flight after its timeout");
     }
 }

@@ -111,26 +111,28 @@ links_passed(struct sim *s, const struct sim_conn *conn, const struct delivery *
     m->has_passed = m->has_passed || m->consumer == conn->number;
 }
 
-/* Returns the time until which the session of an AMQP link may remain. A link from an
+/* Returns true if the saved session of an AMQP link should have ended by now_ms. A link from an
  * earlier leader waits for its node to reattach it. Other links end immediately. */
-static uint64_t
-kept_until_ms(const struct session *x, uint64_t began_ms)
+static bool
+is_overdue(const struct session *x, const struct sim_epoch *epoch, uint64_t now_ms)
 {
-    bool is_awaited = x->saved_ms <= began_ms;
-    return (is_awaited ? began_ms + LIMIT_FAILOVER_WAIT_MS : x->saved_ms) + 1000;
+    uint64_t wait_ms = x->saved_ms <= epoch->began_ms ? LIMIT_FAILOVER_WAIT_MS : 0;
+    uint64_t since_ms = max_u64(x->saved_ms, epoch->began_ms);
+    return sim_elapsed_ms(epoch, since_ms, now_ms) > wait_ms + 1000;
 }
 
-/* Checks that no AMQP link remains longer than it may. began_ms is the start of the
- * leader epoch. It is 0 at the end of the simulation, when no link may remain. */
+/* Checks that no AMQP link remains longer than it may. epoch is NULL at the end of the
+ * simulation, when no link may remain. */
 static void
-check_link_released(struct sim *s, const struct state *state, uint64_t began_ms)
+check_link_released(struct sim *s,
+                    const struct state *state,
+                    const struct sim_epoch *epoch)
 {
     const struct queue *q = state_queue_by_name(state, slice_from_text(LINKS_QUEUE));
     for (struct tree_node *n = q == NULL ? NULL : tree_first(&q->session_order);
          n != NULL; n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
-        if (began_ms == 0 ||
-            (x->is_saved && state->timestamp_ms > kept_until_ms(x, began_ms)))
+        if (epoch == NULL || (x->is_saved && is_overdue(x, epoch, state->timestamp_ms)))
             sim_violation(s, "link-released: link %llu has ended but still exists",
                           (unsigned long long)x->number);
     }
@@ -157,8 +159,8 @@ links_reported(struct sim *s, const struct sim_conn *conn, const struct rpc_msg 
         bind_id(s, number, &r->reply.id)->is_confirmed = true;
         if (!conn->is_from_log) {
             const struct state *state = replica_state(s->nodes[conn->leader].replica);
-            check_link_released(s, state, s->epochs[conn->epoch].began_ms);
-            dispatch_check_overdue(s, state, s->epochs[conn->epoch].began_ms);
+            check_link_released(s, state, &s->epochs[conn->epoch]);
+            dispatch_check_overdue(s, state, &s->epochs[conn->epoch]);
         }
     }
     if (rpc->kind == RPC_SETTLE && r->settle.outcome <= OUTCOME_ACK)
@@ -185,7 +187,7 @@ void
 links_finish(struct sim *s, const struct state *state)
 {
     const struct queue *q = state_queue_by_name(state, slice_from_text(LINKS_QUEUE));
-    check_link_released(s, state, 0);
+    check_link_released(s, state, NULL);
     temporary_finish(s, state);
     for (unsigned long long number = 1; number <= s->linked_count; number++) {
         const struct linked *m = links_message(s, number);

@@ -103,7 +103,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=dispatch,--wrap=ack_timeouts_expire,--wrap=isolation_requeue_lost,--wrap=session_end_link \
 	-Wl,--wrap=broker_close_origin,--wrap=fence_postpones,--wrap=api_handle \
 	-Wl,--wrap=selective_set_selector,--wrap=selective_exclude,--wrap=selective_restore_groups \
-	-Wl,--wrap=waiting_report_all \
+	-Wl,--wrap=waiting_report_all,--wrap=sessions_await \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=publish_one \
 	-Wl,--wrap=backlog_delay_before \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \

@@ -11,6 +11,7 @@
 #define LINKS_HELD       8
 
 struct sim_client;
+struct sim_epoch;
 
 /* A delivery that a consumer has not settled yet. */
 struct link_delivery {
@@ -113,9 +114,10 @@ void dispatch_check_return(struct sim *s,
                            const struct record_return *back,
                            uint64_t now_ms);
 
-/* Checks that a leader whose epoch began at began_ms has no overdue message in flight. */
-void
-dispatch_check_overdue(struct sim *s, const struct state *state, uint64_t began_ms);
+/* Checks that the epoch's leader has no overdue message in flight. */
+void dispatch_check_overdue(struct sim *s,
+                            const struct state *state,
+                            const struct sim_epoch *epoch);
 
 /* checker_selective.c */
 

@@ -3,13 +3,18 @@
 #include "broker/internal.h"
 #include "broker/link.h"
 #include "broker/publish.h"
+#include "broker/session.h"
 #include "broker/settle.h"
 #include "broker/temporary.h"
+#include "client.h"
 #include "mutant.h"
 #include "queue/message_history.h"
 
+#include <string.h>
+
 WRAPPED(link_credit);
 WRAPPED(link_detach);
+WRAPPED(sessions_await);
 WRAPPED(temporary_check);
 WRAPPED(settle_message);
 WRAPPED(publish_handle);
@@ -27,6 +32,14 @@ __wrap_link_detach(struct broker *b, struct client *c)
 {
     c->frames_sent -= c->frames_sent > 0 && mutant_breaks(BROKEN_UNSEEN);
     __real_link_detach(b, c);
+}
+
+void
+__wrap_sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting)
+{
+    if (is_awaiting || strcmp(lq->queue->name, LINKS_QUEUE) != 0 ||
+        !mutant_breaks(BROKEN_LINK_KEPT))
+        __real_sessions_await(b, lq, is_awaiting);
 }
 
 void

@@ -151,6 +151,14 @@ struct sim_importer; /* importer.c */
 struct sim_nemesis;  /* nemesis.c */
 struct sim_operator; /* operator.c */
 
+#define SIM_CLOCK_STEPS 8
+
+/* An interval of cluster time that a forward step has skipped. */
+struct sim_clock_step {
+    uint64_t from_ms;
+    uint64_t to_ms;
+};
+
 /* A leader epoch, which starts when the leader begins to serve. */
 struct sim_epoch {
     uint64_t began_us;
@@ -158,6 +166,9 @@ struct sim_epoch {
     uint64_t term;
     uint64_t began_ms; /* The start of the epoch in cluster time. */
     uint64_t last_ms;  /* The cluster time at the leader's last tick. */
+    uint64_t last_us;  /* The true time of that tick. */
+    struct sim_clock_step steps[SIM_CLOCK_STEPS]; /* A ring of the latest steps. */
+    uint32_t step_count;
     /* True if the leader received a publish to the copy queue in this epoch. */
     bool has_copied;
     bool has_transfer; /* True if the leader began a planned transfer. */
@@ -386,6 +397,11 @@ void sim_node_set_clock(struct sim *s, struct sim_node *n, int64_t skew_ms);
 uint64_t sim_clock_gain_us(const struct sim *s);
 /* Checks the bounds and the monotonicity of cluster time after a node's tick. */
 void sim_check_clock(struct sim *s, const struct sim_node *n);
+/* Returns the cluster time from from_ms to to_ms without the intervals that the epoch's leader
+ * has skipped, or 0 if to_ms is earlier. A check for lateness must use this, because the leader
+ * could do no work in those intervals. */
+uint64_t
+sim_elapsed_ms(const struct sim_epoch *epoch, uint64_t from_ms, uint64_t to_ms);
 /* Checks that cluster time converges after the faults have ended. Call it periodically. */
 void sim_check_convergence(struct sim *s);
 
