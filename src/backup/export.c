@@ -494,6 +494,7 @@ describe(const struct exporter *e, uint8_t index, struct import_queue *out)
     out->dead_letter_queue = name_of(e, q->settings[SETTING_DEAD_LETTER_QUEUE]);
     out->metadata = metadata_slice(q->metadata);
     out->is_paused = q->is_paused;
+    memcpy(out->removed, q->ledger.removed, sizeof out->removed);
     out->messages = q->counts.messages;
     if (q->topic == NULL)
         return;

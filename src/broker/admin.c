@@ -77,31 +77,29 @@ static uint64_t
 remove_message(struct broker *b,
                struct leader_queue *lq,
                struct message *m,
-               enum admin_command command)
+               enum removal_reason removal)
 {
-    struct queue_totals *totals = &lq->queue->totals;
     enum dead_reason reason = m->is_damaged ? DEAD_DAMAGED : DEAD_MOVED;
-    if (command == ADMIN_MOVETODLQ)
-        totals->dead_for[reason]++;
-    else
-        totals->deleted++;
+    if (removal == REMOVED_MOVED)
+        lq->queue->totals.dead_for[reason]++;
     if (m->fields.durability == 0) {
-        message_remove(b->state, m);
+        /* Such a message cannot be dead-lettered, which is attempted only if it is corrupt. */
+        message_remove(b->state, m, removal == REMOVED_MOVED ? REMOVED_LOST : removal);
         return BATCH_NONE;
     }
     uint64_t timestamp_ms = batch_begin(b, m->fields.durability == 2);
-    struct record_message fields = {.id = m->id};
+    struct record_message fields = {.id = m->id, .removal = (uint8_t)removal};
     enum record_type type = RECORD_DELETE;
-    if (command == ADMIN_MOVETODLQ) {
+    if (removal == REMOVED_MOVED) {
         type = RECORD_MOVE_TO_DLQ;
         struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
         fields.dead_order = how.dead_order;
         fields.cause = m->is_damaged ? MOVE_DAMAGED : MOVE_REQUESTED;
         message_dead_letter(b->state, m, reason, &how);
     } else {
-        if (command == ADMIN_DELDLQMSG)
+        if (m->state == MESSAGE_DEAD)
             type = RECORD_DLQ_DELETE;
-        message_remove(b->state, m);
+        message_remove(b->state, m, removal);
     }
     batch_add_message(b, lq, type, &fields);
     return batch_open_number(b);
@@ -115,7 +113,7 @@ admin_dead_letter_damaged(struct broker *b, struct leader_queue *lq)
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
         next = tree_next(next);
         if (m->is_damaged)
-            admin_revoke(b, lq, m, ADMIN_MOVETODLQ);
+            admin_revoke(b, lq, m, REMOVED_MOVED);
     }
 }
 
@@ -134,7 +132,7 @@ uint64_t
 admin_revoke(struct broker *b,
              struct leader_queue *lq,
              struct message *m,
-             enum admin_command command)
+             enum removal_reason removal)
 {
     struct consumer *consumer =
         m->state == MESSAGE_UNACKED ? consumer_of(m->consumer) : NULL;
@@ -143,10 +141,10 @@ admin_revoke(struct broker *b,
     delay_message_leaves(lq, m);
     if (consumer != NULL)
         consumer_message_leaves(consumer, m);
-    uint64_t required_batch = remove_message(b, lq, m, command);
+    uint64_t required_batch = remove_message(b, lq, m, removal);
     if (knows != NULL)
         admin_notify(b, knows, &id,
-                     command == ADMIN_MOVETODLQ ? REVOKED_MOVED : REVOKED_DELETED,
+                     removal == REMOVED_MOVED ? REVOKED_MOVED : REVOKED_DELETED,
                      required_batch);
     if (consumer != NULL)
         consumer_update(b, consumer);
@@ -168,13 +166,15 @@ handle_removal(struct broker *b, struct client *c, struct request *r)
         return;
     }
     lq = leader_queue_of(m->queue);
-    if (command == ADMIN_DELDLQMSG && m->state != MESSAGE_DEAD)
-        /* A subscription's dead letter is an ordinary message in the queue NAME.dlq, so
-         * it is deleted as such. */
-        command = ADMIN_DELMSG;
-    uint64_t required_batch = admin_revoke(b, lq, m, command);
-    reply_ok(b, c, r, REPLY_STATUS,
-             required_batch == BATCH_NONE ? batch_barrier(b) : required_batch);
+    if (command == ADMIN_MOVETODLQ) {
+        admin_revoke(b, lq, m, REMOVED_MOVED);
+    } else {
+        batch_pin(b);
+        audit_delete(b, m);
+        admin_revoke(b, lq, m, REMOVED_DELETED);
+        batch_unpin(b);
+    }
+    reply_ok(b, c, r, REPLY_STATUS, batch_open_number(b));
     dispatch(b, lq);
 }
 

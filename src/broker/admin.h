@@ -20,13 +20,13 @@ void admin_push(struct broker *b, struct client *c);
  * has changed. */
 void admin_settings_changed(struct broker *b, struct leader_queue *lq);
 
-/* Deletes the message m, or dead-letters it if `command` is ADMIN_MOVETODLQ, and
+/* Removes the message m, or dead-letters it if `removal` is REMOVED_MOVED, and
  * notifies the consumer that received it. Returns the batch that must commit before the
  * removal is confirmed to a client. The caller must call dispatch(). */
 uint64_t admin_revoke(struct broker *b,
                       struct leader_queue *lq,
                       struct message *m,
-                      enum admin_command command);
+                      enum removal_reason removal);
 /* Returns the connected client that has been sent the unacked message m, on its current
  * connection or before it resumed its session. Returns NULL if there is none. */
 struct client *admin_find_receiver(const struct message *m);

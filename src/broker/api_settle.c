@@ -250,7 +250,8 @@ static uint64_t
 finish(struct broker *b, struct leader_queue *lq, struct message *m)
 {
     if (m->state == MESSAGE_UNACKED) {
-        uint64_t batch = admin_revoke(b, lq, m, ADMIN_DELMSG);
+        lq->queue->totals.acked++;
+        uint64_t batch = admin_revoke(b, lq, m, REMOVED_ACKED);
         return batch == BATCH_NONE ? batch_barrier(b) : batch;
     }
     delay_message_leaves(lq, m);

@@ -450,6 +450,26 @@ audit_bulk(struct broker *b,
     finish(b, &d);
 }
 
+void
+audit_delete(struct broker *b, const struct message *m)
+{
+    struct draft d;
+    char id[UUID_TEXT_SIZE + 1] = "";
+    uuid_format(&m->id, id);
+    begin(b, &d, EVENT_DELETE, m->queue);
+    json_put_string(&d.w, "id", id);
+    finish(b, &d);
+}
+
+void
+audit_skip(struct broker *b, const struct queue *q, uint64_t count)
+{
+    struct draft d;
+    begin(b, &d, EVENT_SKIP, q);
+    json_put_u64(&d.w, "count", count);
+    finish(b, &d);
+}
+
 /* Attributes a task's end event, which is being built in d, to the actor that started
  * the task. The details in d contain only the task id so far, so the start event is
  * found by searching for details with the same beginning. If the start event no longer
@@ -554,13 +574,20 @@ count_missed(const struct state *s, const struct queue *q)
     return missed;
 }
 
+static uint64_t
+unreported_expired(const struct queue *q)
+{
+    return q->ledger.removed[REMOVED_EXPIRED_UNDELIVERED] - q->notified.expired_total;
+}
+
 void
 notifications_schedule(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     uint64_t dead_ms = due_ms(q, q->notified.dead_since, q->notified.dead_ms);
     uint64_t missed_ms = due_ms(q, q->notified.missed_since, q->notified.missed_ms);
-    uint64_t at_ms = dead_ms < missed_ms ? dead_ms : missed_ms;
+    uint64_t expired_ms = due_ms(q, unreported_expired(q), q->notified.expired_ms);
+    uint64_t at_ms = min_u64(min_u64(dead_ms, missed_ms), expired_ms);
     if (at_ms != UINT64_MAX)
         timer_set(b, &lq->timers[TIMER_NOTIFICATION], at_ms);
 }
@@ -590,5 +617,8 @@ notifications_send(struct broker *b, struct leader_queue *lq)
     if (due_ms(q, q->notified.missed_since, q->notified.missed_ms) <= b->clock.time_ms)
         add_notification(b, q, EVENT_MISSED, q->notified.missed_since,
                          count_missed(b->state, q));
+    if (due_ms(q, unreported_expired(q), q->notified.expired_ms) <= b->clock.time_ms)
+        add_notification(b, q, EVENT_EXPIRED, unreported_expired(q),
+                         q->ledger.removed[REMOVED_EXPIRED_UNDELIVERED]);
     notifications_schedule(b, lq);
 }

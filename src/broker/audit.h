@@ -70,6 +70,10 @@ void audit_bulk(struct broker *b,
                 const struct record_bulk *bulk,
                 bool is_by_text,
                 uint64_t count);
+/* Adds the event for an operator's deletion of one message, before the message is removed. */
+void audit_delete(struct broker *b, const struct message *m);
+/* Adds the event for `count` topic messages that the subscriptions of q skip because of a purge. */
+void audit_skip(struct broker *b, const struct queue *q, uint64_t count);
 /* Adds the event for the start or end of a task. If a task ends by itself, the event is
  * attributed to the actor that started it. */
 void audit_task(struct broker *b,
@@ -90,8 +94,9 @@ void audit_backlog_drop(struct broker *b,
                         uint64_t dropped);
 
 /* Sets the queue's notification timer if there is something to report to operators: new
- * dead letters, or topic messages that a subscription missed because they left the
- * archive first. The first notification is due immediately. Later ones are aggregated
+ * dead letters, messages that expired undelivered, or topic messages that a subscription
+ * missed because they left the archive first.
+ * The first notification is due immediately. Later ones are aggregated
  * into one per notification-interval-secs. */
 void notifications_schedule(struct broker *b, struct leader_queue *lq);
 /* Adds the notifications that are due when TIMER_NOTIFICATION fires. */

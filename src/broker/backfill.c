@@ -227,16 +227,20 @@ _Static_assert(LIMIT_QUEUES *(BATCH_RECORD_FIXED_BYTES + LIMIT_QUEUE_NAME_BYTES)
 void
 subscriptions_skip_lag(struct broker *b, const struct queue *q)
 {
+    uint64_t skipped = 0;
     const struct subscription *sub =
         subscription_first_of(b->state, slice_from_text(q->name));
     for (; sub != NULL; sub = subscription_next_of(sub)) {
         struct subscription_position position = sub->fields.position;
         if (!position.is_behind || position.is_paused)
             continue;
+        skipped += sub->topic->topic->end.sequence - position.cursor.sequence;
         position.is_behind = false;
         position.cursor = sub->topic->topic->end;
         subscription_move(b, sub, &position, true);
     }
+    if (skipped > 0)
+        audit_skip(b, q, skipped);
 }
 
 void

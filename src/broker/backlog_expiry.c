@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "broker/admin.h"
+#include "broker/audit.h"
 #include "broker/backlog_reader.h"
 #include "broker/expiry.h"
 #include "broker/internal.h"
@@ -94,8 +95,11 @@ drop_expired(struct broker *b, struct leader_queue *lq)
         bytes_put(&ids, &g->id, sizeof g->id);
         count++;
     }
-    if (count > 0)
-        q->totals.deleted += pager_drop_segments(b, lq, (const void *)ids.data, count);
+    if (count > 0) {
+        (void)pager_drop_segments(b, lq, (const void *)ids.data, count,
+                                  REMOVED_EXPIRED);
+        notifications_schedule(b, lq);
+    }
     bytes_fini(&ids);
 }
 
@@ -193,7 +197,7 @@ remove_expired(struct broker *b, struct leader_queue *lq, const struct bytes *id
             expiry_remove(b, lq, m);
         else if (m != NULL && m->state == MESSAGE_DEAD && keep_dead_ms != 0 &&
                  m->dead_ms + keep_dead_ms < b->clock.time_ms)
-            (void)admin_revoke(b, lq, m, ADMIN_DELDLQMSG);
+            (void)admin_revoke(b, lq, m, REMOVED_EXPIRED);
     }
 }
 

@@ -161,15 +161,19 @@ drop_segments(struct broker *b,
         bytes_put(&ids, &g->id, sizeof g->id);
         count++;
     }
-    uint64_t messages =
-        count == 0 ? 0 : pager_drop_segments(b, lq, (const void *)ids.data, count);
+    uint64_t messages = count == 0 ? 0
+                                   : pager_drop_segments(b, lq, (const void *)ids.data,
+                                                         count, REMOVED_DELETED);
     bytes_fini(&ids);
     return messages;
 }
 
 /* Removes one message. If it is in flight, notifies the consumer that received it. */
 static void
-purge_one(struct broker *b, struct leader_queue *lq, struct message *m)
+purge_one(struct broker *b,
+          struct leader_queue *lq,
+          struct message *m,
+          enum removal_reason reason)
 {
     struct consumer *consumer =
         m->state == MESSAGE_UNACKED ? consumer_of(m->consumer) : NULL;
@@ -179,7 +183,7 @@ purge_one(struct broker *b, struct leader_queue *lq, struct message *m)
     delay_message_leaves(lq, m);
     if (consumer != NULL)
         consumer_message_leaves(consumer, m);
-    message_remove(b->state, m);
+    message_remove(b->state, m, reason);
     if (c != NULL)
         admin_notify(b, c, &id, REVOKED_DELETED,
                      is_durable ? batch_open_number(b) : BATCH_NONE);
@@ -212,7 +216,7 @@ move_all(struct broker *b,
             message_release(b->state, m, order++, timestamp_ms);
             delay_message_waits(b, lq, m);
         } else {
-            purge_one(b, lq, m);
+            purge_one(b, lq, m, fields->removal);
         }
     }
     assert(!fields->is_redrive || order - fields->order == fields->count);
@@ -304,12 +308,14 @@ run_step(struct broker *b,
          struct bulk_result *result)
 {
     struct queue *q = lq->queue;
-    struct found found = {.fields = {.states = bulk->states,
-                                     .reasons = bulk->reasons,
-                                     .is_redrive = bulk->is_redrive,
-                                     .before_ms = bulk->before_ms,
-                                     .key = bulk->key},
-                          .text = bulk->text};
+    struct found found = {
+        .fields = {.states = bulk->states,
+                   .reasons = bulk->reasons,
+                   .is_redrive = bulk->is_redrive,
+                   .removal = bulk->is_expiry ? REMOVED_EXPIRED : REMOVED_DELETED,
+                   .before_ms = bulk->before_ms,
+                   .key = bulk->key},
+        .text = bulk->text};
     uint64_t dropped = 0;
     if (is_dry && purges_all(bulk) && !bulk->has_after && !bulk->has_last &&
         q->counts.paged > 0) {
@@ -335,8 +341,6 @@ run_step(struct broker *b,
         audit_bulk(b, q, &found.fields, found.text != NULL, result->count);
     if (bulk->is_redrive)
         q->totals.redriven += result->count;
-    else
-        q->totals.deleted += result->count;
     if ((bulk->states & BULK_STATE_IN_FLIGHT) != 0)
         update_consumers(b, lq);
     return ST_OK;

@@ -4,11 +4,13 @@
 #include "base/limits.h"
 #include "broker/admin.h"
 #include "broker/attempts.h"
+#include "broker/audit.h"
 #include "broker/backlog_expiry.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/fanout.h"
 #include "broker/internal.h"
+#include "broker/leader_queue.h"
 #include "broker/lease.h"
 #include "broker/operate.h"
 #include "queue/bulk.h"
@@ -175,7 +177,8 @@ void
 expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m)
 {
     work_charge(b, REMOVAL_STEPS);
-    admin_revoke(b, lq, m, ADMIN_DELMSG);
+    admin_revoke(b, lq, m, REMOVED_EXPIRED);
+    notifications_schedule(b, lq);
     /* The removal may allow another delivery: the next message with the same message
      * key, or another message for the consumer that had this one. */
     dispatch_soon(b, lq);
@@ -190,7 +193,7 @@ exhaust(struct broker *b, struct leader_queue *lq, struct message *m)
     delay_message_leaves(lq, m);
     dispatch_soon(b, lq);
     if (m->fields.durability == 0) {
-        message_remove(b->state, m);
+        message_remove(b->state, m, REMOVED_DISCARDED);
         return;
     }
     struct requeue how = requeue_begin(b, lq->queue, batch_begin(b, false));
@@ -314,6 +317,8 @@ expiry_step(struct broker *b, struct leader_queue *lq)
     /* These two can use up the turn in every step, so they must follow the scans. */
     backlog_expiry_begin(b, lq);
     is_done = attempts_prune(b, lq, LIMIT_BULK_MESSAGES) && is_done;
+    leader_queue_replicate_ledger(b, lq);
+    notifications_schedule(b, lq);
     timer_set(b, &lq->timers[TIMER_EXPIRY],
               b->clock.time_ms + (is_done ? EXPIRY_EVERY_MS : 1));
 }

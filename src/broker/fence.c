@@ -10,6 +10,7 @@
 #include "broker/client.h"
 #include "broker/delay.h"
 #include "broker/internal.h"
+#include "broker/leader_queue.h"
 #include "broker/lease.h"
 #include "broker/operate.h"
 #include "broker/outbox.h"
@@ -290,7 +291,7 @@ fence_blocks_name(const struct state *s, struct slice name)
 bool
 fence_is_settled(const struct queue *q)
 {
-    return q->session_order.count == 0 && q->counts.messages == q->counts.durable;
+    return q->session_order.count == 0 && q->volatile_ledger.entered == 0;
 }
 
 void
@@ -305,16 +306,14 @@ fence_schedule(struct broker *b, struct leader_queue *lq)
 static void
 make_durable(struct broker *b, struct leader_queue *lq, struct message *m)
 {
-    struct blob *body = blob_get(m->body);
     struct record record;
     record.type = RECORD_PUBLISH;
     record.queue = lq->queue->number;
     record.publish = message_publish(m);
     record.publish.fields.durability = 1;
     delay_message_leaves(lq, m);
-    message_remove(b->state, m);
     batch_begin(b, false);
-    m = queue_publish(b->state, lq->queue, &record.publish, body);
+    m = message_make_durable(b->state, m, &record.publish);
     batch_add(b, lq, &record);
     delay_message_waits(b, lq, m);
 }
@@ -341,6 +340,7 @@ fence_step(struct broker *b, struct leader_queue *lq)
         }
         if (next == NULL)
             lq->fence_seen = (struct uuid){{0}};
+        leader_queue_replicate_ledger(b, lq);
     }
     fence_schedule(b, lq);
 }

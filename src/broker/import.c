@@ -247,6 +247,11 @@ create_queue(struct import *x,
         if (from->previous_logins[i].until_ms > b->clock.time_ms)
             record.create.logins[i] = from->previous_logins[i].login;
     operate_apply(b, &record);
+    /* This precedes leader_queue_new(), so that the pager does not measure it as traffic. */
+    record.type = RECORD_LEDGER_ADD;
+    record.ledger.is_imported = 1;
+    memcpy(record.ledger.removed, from->removed, sizeof from->removed);
+    propose(b, &record);
     struct queue *q = leader_queue_new(b, state_queue(b->state, record.queue))->queue;
     record.type = RECORD_LOGIN_SET;
     for (enum login_role role = 0; role < ROLE_COUNT; role++) {

@@ -19,6 +19,7 @@
 #include "broker/task.h"
 #include "broker/temporary.h"
 #include "broker/timer.h"
+#include "queue/ledger.h"
 
 #include <assert.h>
 
@@ -153,4 +154,16 @@ leader_queue_find(const struct broker *b, struct slice name, struct queue **ret_
         return b->is_leading ? ST_NOTFOUND : ST_NOTLEADER;
     *ret_queue = q;
     return ST_OK;
+}
+
+void
+leader_queue_replicate_ledger(struct broker *b, struct leader_queue *lq)
+{
+    if (ledger_sum(lq->queue->volatile_ledger.removed) == 0)
+        return;
+    struct record record = {.type = RECORD_LEDGER_ADD,
+                            .queue = lq->queue->number,
+                            .ledger = ledger_take_volatile(lq->queue)};
+    state_apply_record(b->state, &record, batch_begin(b, false));
+    batch_add(b, NULL, &record);
 }

@@ -109,7 +109,8 @@ uint64_t
 pager_drop_segments(struct broker *b,
                     struct leader_queue *lq,
                     const uint64_t *ids,
-                    uint32_t count)
+                    uint32_t count,
+                    enum removal_reason reason)
 {
     struct queue *q = lq->queue;
     struct bytes encoded = {0};
@@ -121,8 +122,9 @@ pager_drop_segments(struct broker *b,
     record.type = RECORD_SEGMENT_DROP;
     record.queue = q->number;
     record.segments = slice_of(encoded.data, encoded.size);
+    record.segments_removal = (uint8_t)reason;
     batch_begin(b, true);
-    backlog_drop(b->state, q, record.segments);
+    backlog_drop(b->state, q, record.segments, reason);
     batch_add(b, lq, &record);
     bytes_fini(&encoded);
     selective_wake(lq);

@@ -32,10 +32,11 @@ void pager_page_in(struct broker *b,
 
 /* Deletes 1 to BACKLOG_PAGE_MESSAGES different segments of the queue with a synced
  * SEGMENT_DROP record, and schedules a dispatch. Returns the number of messages that
- * they contained. Does not update the queue's totals. */
+ * they contained, which the ledger counts under `reason`. */
 uint64_t pager_drop_segments(struct broker *b,
                              struct leader_queue *lq,
                              const uint64_t *ids,
-                             uint32_t count);
+                             uint32_t count,
+                             enum removal_reason reason);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "broker/internal.h"
 #include "queue/keys.h"
+#include "queue/ledger.h"
 
 #include <assert.h>
 
@@ -52,7 +53,9 @@ pager_init(struct broker *b, const struct broker_options *options)
 static uint64_t
 consumed_count(const struct queue *q)
 {
-    return q->totals.delivered + q->totals.deleted;
+    return q->totals.delivered + ledger_removed(q, REMOVED_DELETED) +
+           ledger_removed(q, REMOVED_EXPIRED) +
+           ledger_removed(q, REMOVED_EXPIRED_UNDELIVERED);
 }
 
 void

@@ -108,8 +108,8 @@ broker_recovery_finish(struct broker *b)
     batch_pin(b);
     batch_begin(b, true);
     if (find_segment(b, p) != NULL)
-        dropped = pager_drop_segments(b, leader_queue_of(q), &p->segment, 1);
-    q->totals.deleted += dropped;
+        dropped =
+            pager_drop_segments(b, leader_queue_of(q), &p->segment, 1, REMOVED_LOST);
     audit_backlog_drop(b, q, p->recovered, dropped);
     batch_unpin(b);
     broker_recovery_cancel(b);

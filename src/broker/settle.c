@@ -116,14 +116,14 @@ settle_message(struct broker *b,
     else
         failures_add(m, MSG_HISTORY_NACKED, b->clock.time_ms);
     if (m->fields.durability == 0) {
-        message_remove(b->state, m);
+        message_remove(b->state, m, is_ack ? REMOVED_ACKED : REMOVED_DISCARDED);
         return b->volatile_batch;
     }
     uint64_t timestamp_ms = batch_begin(b, m->fields.durability == 2);
-    struct record_message fields = {.id = m->id};
+    struct record_message fields = {.id = m->id, .removal = REMOVED_ACKED};
     enum record_type type = type_of(m, is_ack);
     if (is_ack) {
-        message_remove(b->state, m);
+        message_remove(b->state, m, REMOVED_ACKED);
     } else {
         struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
         fields.dead_order = how.dead_order;

@@ -170,7 +170,7 @@ drop_expired(struct broker *b, struct leader_queue *lq)
     const struct backlog_segment *g = backlog_stats_after(q, 0);
     if (g != NULL && g->max_retained_ms / STATS_DAY_MS <
                          min_u64(q->stats->first_day, q->usage->first_day))
-        (void)pager_drop_segments(b, lq, &g->id, 1);
+        (void)pager_drop_segments(b, lq, &g->id, 1, REMOVED_EXPIRED);
 }
 
 /* Expires the days that are older than the retention period. */

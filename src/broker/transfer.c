@@ -6,6 +6,7 @@
  * has no record. */
 #include "base/limits.h"
 #include "broker/internal.h"
+#include "broker/leader_queue.h"
 #include "queue/leased.h"
 #include "queue/waiting.h"
 
@@ -105,6 +106,9 @@ broker_begin_transfer(struct broker *b)
     struct forwarding forwarding = {.b = b, .remaining_bytes = LIMIT_TRANSFER_BYTES};
     assert(b->is_leading);
     reply_log_write_buffered(b);
+    LIST_FOREACH (node, &b->state->queues)
+        leader_queue_replicate_ledger(
+            b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)));
     LIST_FOREACH (node, &b->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->counts.messages > q->counts.durable)

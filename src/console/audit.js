@@ -33,6 +33,7 @@ const ACTION_TEXTS = {
   "key.set": () => "changed the quotas or permissions of the key",
   "login.rotate": ({ role }) => `rotated the ${role} password of`,
   "metadata.set": () => "changed the tags or attributes of",
+  "msg.delete": () => "deleted a message from",
   "msg.purge": (details) => `deleted ${count(details.count, "message")} from`,
   "queue.create": () => "created the queue",
   "queue.delete": () => "deleted the queue",
@@ -46,6 +47,7 @@ const ACTION_TEXTS = {
   "queue.resume": () => "resumed",
   "subscription.pause": () => "paused",
   "subscription.resume": () => "resumed",
+  "subscription.skip": (details) => `skipped ${count(details.count, "topic message")} by purging`,
   "topic.create": () => "created the topic",
   "topic.delete": () => "deleted the topic",
 };

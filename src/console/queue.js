@@ -77,6 +77,16 @@ function purgeHandler({ queue, paged_messages }) {
   });
 }
 
+/** The labels of the reasons for which a message leaves a queue, other than acks and moves. */
+const REMOVALS = {
+  deleted: "Deleted",
+  expired: "Expired",
+  expired_undelivered: "Expired undelivered",
+  discarded: "Discarded",
+  merged: "Merged",
+  lost: "Lost",
+};
+
 function summary(queue) {
   const figure = (name, value) => h("div", h("dt", name), h("dd", value));
   const problem = (found) =>
@@ -95,6 +105,7 @@ function summary(queue) {
       figure("On disk", bytes(queue.disk_bytes)),
       queue.segments > 0 && figure("Paged out", amount(queue.paged_messages)),
       queue.segments > 0 && figure("Segments", amount(queue.segments)),
+      Object.entries(REMOVALS).map(([key, label]) => queue.ledger[key] > 0 && figure(label, amount(queue.ledger[key]))),
     ),
   ];
 }

@@ -11,6 +11,7 @@
 #include "diagnostics/ranking.h"
 #include "diagnostics/reasons.h"
 #include "queue/leased.h"
+#include "queue/ledger.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
@@ -269,6 +270,16 @@ put_sum(struct report *r, const char *key, const struct sum *sum)
 }
 
 void
+report_ledger(struct json_writer *w, const struct queue *q)
+{
+    json_object_begin(w, "ledger");
+    json_put_u64(w, "entered", q->ledger.entered + q->volatile_ledger.entered);
+    for (enum removal_reason reason = 0; reason < REMOVAL_REASONS; reason++)
+        json_put_u64(w, removal_reason_name(reason), ledger_removed(q, reason));
+    json_object_end(w);
+}
+
+void
 report_storage(struct json_writer *w, const struct queue *q)
 {
     json_put_u64(w, "resident_bytes", queue_resident_bytes(q));
@@ -473,6 +484,7 @@ report_queue(struct report *r, const struct queue *q)
     put_bindings(r, q);
     rates_put_history(&r->w, &sq.rates, RATES_MINUTES);
     depths_put_history(&r->w, r->depths, q, DEPTHS_STEPS, r->now_ms);
+    report_ledger(&r->w, q);
     report_problems(r, q, NULL);
     put_consumers(r, q, &sq.sample);
     if (!r->can_read_cb(r->ctx, q))

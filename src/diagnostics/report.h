@@ -57,4 +57,7 @@ void report_queue(struct report *r, const struct queue *q);
  * Call it only on the leader. */
 void report_topic(struct report *r, const struct queue *q);
 
+/* Writes the member "ledger" with the counts of the messages that entered and left the queue. */
+void report_ledger(struct json_writer *w, const struct queue *q);
+
 #endif

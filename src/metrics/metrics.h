@@ -52,6 +52,7 @@ struct metrics_queue {
     char name[STORED_NAME_BYTES + 1];
     struct queue_counts counts;
     struct queue_totals totals;
+    uint64_t removed[REMOVAL_UNPROCESSED_REASONS];
     uint64_t waiting; /* Messages that are ready for delivery. */
     uint64_t delayed;
     uint64_t retrying;

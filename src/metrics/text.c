@@ -10,6 +10,7 @@
 #include "diagnostics/forecast.h"
 #include "metrics/prometheus.h"
 #include "queue/events.h"
+#include "queue/ledger.h"
 
 #include <stddef.h>
 
@@ -482,9 +483,6 @@ static const struct queue_family COUNTERS[] = {
      FIELD(totals.redriven)},
     {"holdfast_queue_tasks_failed_total", "Failed tasks (redrives, moves and replays).",
      FIELD(totals.tasks_failed)},
-    {"holdfast_queue_deleted_total",
-     "Messages deleted by administrators, by purges, or after retention-secs.",
-     FIELD(totals.deleted)},
     {"holdfast_queue_paged_out_total", "Messages moved from memory to disk.",
      FIELD(totals.paged_out)},
     {"holdfast_queue_paged_in_total", "Messages moved from disk to memory.",
@@ -628,6 +626,22 @@ put_rejected(struct prom *p, const struct metrics *m)
     }
 }
 
+/* These counters are replicated, so only the leader reports them, like the gauges. */
+static void
+put_removed(struct prom *p, const struct metrics *m, uint32_t count)
+{
+    prom_family(p, "holdfast_queue_removed_total", PROM_COUNTER,
+                "Messages that left the queue without an ack or a move, by reason.");
+    for (uint32_t i = 0; i < count; i++) {
+        for (enum removal_reason reason = 0; reason < REMOVAL_UNPROCESSED_REASONS;
+             reason++) {
+            begin_queue(p, &m->queues[i]);
+            prom_label(p, "reason", removal_reason_name(reason));
+            prom_u64(p, m->queues[i].removed[reason]);
+        }
+    }
+}
+
 static void
 put_queue_totals(struct prom *p, const struct metrics *m)
 {
@@ -665,6 +679,7 @@ put_queues(struct prom *p, const struct metrics *m)
     for (uint32_t i = 0; i < count; i++)
         put_reasons(p, &m->queues[i], false);
     put_families(p, is_leader ? m : &none, GAUGES, COUNT_OF(GAUGES), PROM_GAUGE);
+    put_removed(p, m, count);
     put_queue_totals(p, m);
 }
 

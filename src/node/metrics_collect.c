@@ -12,6 +12,7 @@
 #include "node/node.h"
 #include "queue/backlog.h"
 #include "queue/dedup.h"
+#include "queue/ledger.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
 #include "queue/topic.h"
@@ -101,6 +102,8 @@ collect_queue(const struct broker *b,
     memcpy(to->name, q->name, sizeof to->name);
     to->counts = q->counts;
     to->totals = q->totals;
+    for (enum removal_reason reason = 0; reason < REMOVAL_UNPROCESSED_REASONS; reason++)
+        to->removed[reason] = ledger_removed(q, reason);
     to->retrying = live.retrying;
     to->delayed = live.columns[STATS_DELAYED] - live.retrying;
     to->polls = live.polls;
@@ -168,6 +171,9 @@ is_reported(const struct state *s, const struct broker *b, const struct queue *q
         return true;
     for (enum rejection_reason reason = 0; reason < REJECTION_REASONS; reason++)
         if (q->totals.rejected[reason] > 0)
+            return true;
+    for (enum removal_reason reason = 0; reason < REMOVAL_UNPROCESSED_REASONS; reason++)
+        if (ledger_removed(q, reason) > 0)
             return true;
     broker_queue_live(b, q, &live);
     return (q->counts.messages | q->counts.saved_sessions | q->totals.received |

@@ -15,6 +15,7 @@
 #include "queue/fence.h"
 #include "queue/format_version.h"
 #include "queue/import.h"
+#include "queue/ledger.h"
 #include "queue/message_history.h"
 #include "queue/metadata.h"
 #include "queue/producer.h"
@@ -102,14 +103,14 @@ apply_message(struct state *s,
     } else if (type == RECORD_ACK) {
         assert((m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED) &&
                "the record acks a message that is not in flight");
-        message_remove(s, m);
+        message_remove(s, m, REMOVED_ACKED);
     } else if (type == RECORD_NACK) {
         assert(m->state == MESSAGE_UNACKED &&
                "the record nacks a message that is not delivered to a session");
         apply_dead_letter(s, m, DEAD_NACK, false, fields, now_ms);
     } else if (type == RECORD_DELETE) {
         assert(m->state != MESSAGE_DEAD && "a DELETE record refers to a dead letter");
-        message_remove(s, m);
+        message_remove(s, m, fields->removal);
     } else if (type == RECORD_MOVE_TO_DLQ) {
         static const enum dead_reason reasons[MOVE_CAUSE_COUNT] = {
             [MOVE_REQUESTED] = DEAD_MOVED,
@@ -123,7 +124,7 @@ apply_message(struct state *s,
         assert(type == RECORD_DLQ_DELETE);
         assert(m->state == MESSAGE_DEAD &&
                "a DLQ_DELETE record refers to a message that is not a dead letter");
-        message_remove(s, m);
+        message_remove(s, m, fields->removal);
     }
 }
 
@@ -329,7 +330,10 @@ apply_in_queue(struct state *s,
         backlog_page_in(s, q, &record->page_in, NULL, NULL);
         break;
     case RECORD_SEGMENT_DROP:
-        backlog_drop(s, q, record->segments);
+        backlog_drop(s, q, record->segments, record->segments_removal);
+        break;
+    case RECORD_LEDGER_ADD:
+        ledger_apply(s, q, &record->ledger);
         break;
     case RECORD_PRODUCER_SET:
         (void)producer_set(s, q, &record->producer);

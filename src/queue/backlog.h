@@ -359,7 +359,10 @@ void backlog_page_in(struct state *s,
 
 /* Deletes segments with all their remaining messages. `ids` is the content of a SEGMENT_DROP
  * record: 1 to BACKLOG_PAGE_MESSAGES different segment ids of 8 bytes each. */
-void backlog_drop(struct state *s, struct queue *q, struct slice ids);
+void backlog_drop(struct state *s,
+                  struct queue *q,
+                  struct slice ids,
+                  enum removal_reason reason);
 
 /* --- Building a PAGE_IN record on the leader (backlog_ops.c) --- */
 

@@ -103,7 +103,8 @@ snapshot_backlog_get(struct state *s, struct reader *r, uint64_t *digest) MUST_U
 uint64_t digest_backlog_segment(const struct backlog_segment *g);
 
 /* Adds a stored message to the resident messages of q and returns it. Can change the id in *stored,
- * or discard the message and return NULL, as backlog_page_in() describes. */
+ * or discard the message and return NULL, as backlog_page_in() describes. The ledger must
+ * already count the message as entered. */
 struct message *
 backlog_make_resident(struct state *s, struct queue *q, struct stored_message *stored);
 

@@ -13,6 +13,7 @@
 #include "queue/import.h"
 #include "queue/key_table.h"
 #include "queue/keys.h"
+#include "queue/ledger.h"
 #include "queue/move.h"
 #include "queue/snapshot_write.h"
 #include "queue/undo_records.h"
@@ -401,7 +402,7 @@ finish_page_out(struct state *s,
     for (size_t i = 0; i < page->ids.size / UUID_SIZE; i++) {
         struct message *m = listed_message(q, page, i);
         assert(m != NULL && "the record lists a message twice");
-        message_remove(s, m);
+        message_unload(s, m);
     }
     install(s, q, update);
 }
@@ -544,6 +545,7 @@ make_resident(struct state *s, struct queue *q, const struct stored_message *sto
 {
     struct message *m = stored_message_load(s, q, stored);
     struct message_position position = message_position(m);
+    position.is_uncounted = true;
     m->state = MESSAGE_NONE;
     /* A snapshot in progress already includes this message, so it must skip the new
      * resident copy. */
@@ -579,7 +581,10 @@ claim_id(const struct queue *q, struct message *stored)
 struct message *
 backlog_make_resident(struct state *s, struct queue *q, struct stored_message *stored)
 {
-    return claim_id(q, &stored->message) ? make_resident(s, q, stored) : NULL;
+    if (claim_id(q, &stored->message))
+        return make_resident(s, q, stored);
+    ledger_add(s, q, &(struct ledger){.removed[REMOVED_MERGED] = 1});
+    return NULL;
 }
 
 void
@@ -606,14 +611,35 @@ backlog_page_in(struct state *s,
 
 /* --- Dropping segments --- */
 
-void
-backlog_drop(struct state *s, struct queue *q, struct slice ids)
+/* Counts the remaining messages of g as message_remove() would count each of them. */
+static void
+count_dropped(struct ledger *change,
+              const struct backlog_segment *g,
+              enum removal_reason reason)
 {
+    if (backlog_is_stats(g))
+        return;
+    uint32_t undelivered = reason == REMOVED_EXPIRED && g->stream.kind != BACKLOG_DEAD
+                               ? g->left.messages - g->left.delivered
+                               : 0;
+    change->removed[REMOVED_EXPIRED_UNDELIVERED] += undelivered;
+    change->removed[reason] += g->left.messages - undelivered;
+}
+
+void
+backlog_drop(struct state *s,
+             struct queue *q,
+             struct slice ids,
+             enum removal_reason reason)
+{
+    struct ledger change = {0};
     for (size_t at = 0; at < ids.size; at += sizeof(uint64_t)) {
         struct segment_update update = {.old = backlog_find(q, get_u64(ids.data + at))};
         assert(update.old != NULL && "the record drops an unknown segment");
+        count_dropped(&change, update.old, reason);
         install(s, q, &update);
     }
+    ledger_add(s, q, &change);
 }
 
 const char *

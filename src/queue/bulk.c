@@ -81,7 +81,7 @@ queue_purge(struct state *s, struct queue *q, const struct record_bulk *fields)
     uint32_t count = 0;
     bulk_begin(&bulk, q, fields);
     for (; (m = next_durable(&bulk)) != NULL; count++)
-        message_remove(s, m);
+        message_remove(s, m, fields->removal);
     assert(count == fields->count &&
            "the purge record's count differs from the number of matches");
 }

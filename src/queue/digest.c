@@ -94,6 +94,10 @@ digest_queue(const struct queue *q)
                          stats_history_rows(q->stats));
     h = digest_mix_bytes(digest_mix(h, q->usage->first_day),
                          stats_history_rows(q->usage));
+    h = digest_mix(h, q->ledger.entered);
+    for (unsigned i = 0; i < REMOVAL_REASONS; i++)
+        h = digest_mix(h, q->ledger.removed[i]);
+    h = digest_mix(digest_mix(h, q->notified.expired_ms), q->notified.expired_total);
     h = digest_mix(digest_mix(h, q->notified.dead_ms), q->notified.dead_since);
     return digest_mix(digest_mix(h, q->notified.missed_ms), q->notified.missed_since);
 }

@@ -96,7 +96,10 @@ enum events_list {
     X(EVENT_MEMBER_REMOVE, "cluster.remove", EVENTS_AUDIT) \
     X(EVENT_METADATA, "metadata.set", EVENTS_AUDIT) \
     X(EVENT_QUEUE_FENCE, "queue.fence", EVENTS_AUDIT) \
-    X(EVENT_KEY_EXPORT, "key.export", EVENTS_AUDIT)
+    X(EVENT_KEY_EXPORT, "key.export", EVENTS_AUDIT) \
+    X(EVENT_DELETE, "msg.delete", EVENTS_AUDIT) \
+    X(EVENT_SKIP, "subscription.skip", EVENTS_AUDIT) \
+    X(EVENT_EXPIRED, "msg.expired", EVENTS_NOTIFICATIONS)
 
 enum event_action {
 #define X(constant, name, lists) constant,

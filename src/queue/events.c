@@ -335,6 +335,14 @@ touch_notified(struct state *s, struct queue *q)
     return &q->notified;
 }
 
+void
+events_settle_expired(struct state *s, struct queue *q, uint64_t at_ms)
+{
+    struct notified *notified = touch_notified(s, q);
+    notified->expired_ms = at_ms;
+    notified->expired_total = q->ledger.removed[REMOVED_EXPIRED_UNDELIVERED];
+}
+
 static void
 settle_notified(struct state *s, const struct record_event *fields)
 {
@@ -347,6 +355,8 @@ settle_notified(struct state *s, const struct record_event *fields)
         struct notified *notified = touch_notified(s, q);
         notified->missed_ms = fields->at_ms;
         notified->missed_since = 0;
+    } else if (q != NULL && fields->action == EVENT_EXPIRED) {
+        events_settle_expired(s, q, fields->at_ms);
     }
 }
 
@@ -458,7 +468,8 @@ snapshot_event_get(struct state *s, struct reader *r)
 static bool
 is_zero(const struct notified *n)
 {
-    return (n->dead_ms | n->dead_since | n->missed_ms | n->missed_since) == 0;
+    return (n->dead_ms | n->dead_since | n->missed_ms | n->missed_since |
+            n->expired_ms | n->expired_total) == 0;
 }
 
 bool
@@ -470,6 +481,8 @@ snapshot_notified_put(struct bytes *out, const struct notified *notified)
     bytes_put_u64(out, notified->dead_since);
     bytes_put_u64(out, notified->missed_ms);
     bytes_put_u64(out, notified->missed_since);
+    bytes_put_u64(out, notified->expired_ms);
+    bytes_put_u64(out, notified->expired_total);
     return true;
 }
 
@@ -482,7 +495,10 @@ snapshot_notified_get(struct queue *q, struct reader *r)
     q->notified.dead_since = read_u64(r);
     q->notified.missed_ms = read_u64(r);
     q->notified.missed_since = read_u64(r);
-    bool are_times = (q->notified.dead_ms | q->notified.missed_ms) < RECORD_TIME_LIMIT;
+    q->notified.expired_ms = read_u64(r);
+    q->notified.expired_total = read_u64(r);
+    bool are_times = (q->notified.dead_ms | q->notified.missed_ms |
+                      q->notified.expired_ms) < RECORD_TIME_LIMIT;
     return reader_done(r) && are_times ? ST_OK : ST_CORRUPT;
 }
 

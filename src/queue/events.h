@@ -74,6 +74,9 @@ void events_count_missed(struct state *s, struct queue *q, uint64_t count);
 
 struct undo_record;
 
+/* Records that all undelivered messages of q that have expired so far were reported at at_ms. */
+void events_settle_expired(struct state *s, struct queue *q, uint64_t at_ms);
+
 /* Allocates an empty event store. */
 struct events *events_new(void);
 

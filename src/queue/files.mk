@@ -24,6 +24,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/key_table.c src/queue/key_table.h \
 	src/queue/keys.c src/queue/keys.h \
 	src/queue/leased.c src/queue/leased.h \
+	src/queue/ledger.c src/queue/ledger.h src/queue/ledger_fields.h \
 	src/queue/login.h \
 	src/queue/lookup.c \
 	src/queue/message.c \

@@ -6,6 +6,7 @@
 #include "queue/backlog_internal.h"
 #include "queue/dedup.h"
 #include "queue/format_version.h"
+#include "queue/ledger.h"
 #include "queue/metadata.h"
 #include "queue/producer.h"
 #include "queue/record_check.h"
@@ -106,6 +107,7 @@ put_queue(struct bytes *out, const struct import_queue *q)
         login_secret_encode(out, &q->previous_logins[i].login);
         bytes_put_u64(out, q->previous_logins[i].until_ms);
     }
+    ledger_removed_put(out, q->removed);
 }
 
 void
@@ -159,6 +161,7 @@ get_queue(struct reader *r, struct import_queue *q)
         if (q->previous_logins[i].until_ms >= RECORD_TIME_LIMIT)
             return ST_CORRUPT;
     }
+    ledger_removed_get(r, q->removed);
     bool is_valid =
         !r->bad && q->messages < COUNTER_LIMIT &&
         (q->create.owner.size == 0 || record_is_access_id(q->create.owner)) &&
@@ -365,6 +368,7 @@ import_message(struct state *s, struct queue *q, const struct record_import *fie
     stored.message.order = fields->order;
     stored.message.delivery.source_queue = fields->source_queue;
     stored.message.fields.account = q->tenant->account;
+    ledger_add(s, q, &(struct ledger){.entered = 1});
     return backlog_make_resident(s, q, &stored);
 }
 

@@ -44,6 +44,7 @@ struct import_queue {
     bool is_paused;
     /* The number of IMPORT_MESSAGE or IMPORT_ARCHIVED frames for this queue or topic. */
     uint64_t messages;
+    uint64_t removed[REMOVAL_REASONS]; /* The removals in the queue's ledger. */
 };
 
 struct import_header {

@@ -27,6 +27,9 @@ struct message_position {
     uint32_t deliveries;
     enum message_state state;
     uint8_t dead_reason;
+    /* The next two fields describe the change for the ledger (queue/ledger.h). */
+    uint8_t removal;   /* For MESSAGE_NONE, an enum removal_reason. */
+    bool is_uncounted; /* True if the queue also holds the message in another form. */
 };
 
 /* The fields that can change during the life of a session. */

@@ -183,7 +183,7 @@ message_redrive(struct state *s,
 {
     assert(m->state == MESSAGE_DEAD || m->state == MESSAGE_WAITING);
     if (to != m->queue && !queue_id_is_free(to, &m->id)) {
-        message_remove(s, m);
+        message_remove(s, m, REMOVED_MERGED);
         return;
     }
     struct message_position position = message_waiting_position(m, order, now_ms);
@@ -203,13 +203,40 @@ message_redrive(struct state *s,
 }
 
 void
-message_remove(struct state *s, struct message *m)
+message_remove(struct state *s, struct message *m, enum removal_reason reason)
 {
     assert(m->state != MESSAGE_NONE && "the message was already removed");
     struct message_position position = message_position(m);
+    if (reason == REMOVED_EXPIRED && m->state == MESSAGE_WAITING &&
+        message_own_deliveries(m) == 0)
+        reason = REMOVED_EXPIRED_UNDELIVERED;
     position.state = MESSAGE_NONE;
     position.consumer = NULL;
+    position.removal = (uint8_t)reason;
     message_move(s, m, &position, NULL);
+}
+
+void
+message_unload(struct state *s, struct message *m)
+{
+    struct message_position position = message_position(m);
+    position.state = MESSAGE_NONE;
+    position.consumer = NULL;
+    position.is_uncounted = true;
+    message_move(s, m, &position, NULL);
+}
+
+struct message *
+message_make_durable(struct state *s,
+                     struct message *m,
+                     const struct record_publish *publish)
+{
+    struct queue *q = m->queue;
+    struct blob *body = blob_get(m->body);
+    assert(m->fields.durability == 0 && publish->fields.durability > 0);
+    message_unload(s, m);
+    q->volatile_ledger.entered--;
+    return queue_publish(s, q, publish, body);
 }
 
 void
@@ -243,10 +270,13 @@ queue_drop_volatile(struct state *s, struct queue *q)
         next = tree_next(next);
         if (m->fields.durability > 0)
             continue;
-        message_remove(s, m);
+        message_remove(s, m, REMOVED_LOST);
         left--;
     }
     assert(q->counts.messages == q->counts.durable);
+    /* These counts must not reappear if this node leads later, because the messages may have been
+     * transferred to another leader. */
+    q->volatile_ledger = (struct ledger){0};
 }
 
 void

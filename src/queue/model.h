@@ -231,7 +231,6 @@ struct queue_totals {
     uint64_t replayed;
     uint64_t tasks_failed;
     uint64_t rejected[REJECTION_REASONS]; /* Messages whose publish was rejected. */
-    uint64_t deleted; /* Messages deleted by administrators, purges and expiry. */
     uint64_t dead_for[DEAD_REASONS];
     uint64_t paged_out; /* Messages moved from memory to segment files. */
     uint64_t paged_in;  /* Messages moved from segment files to memory. */
@@ -246,6 +245,10 @@ struct notified {
      * message if the topic's archive is trimmed before the subscription has read that message. */
     uint64_t missed_ms;
     uint64_t missed_since; /* The number of such messages since missed_ms. */
+    /* The time of the last notification about messages that expired undelivered, and the ledger's
+     * count of them at that time. */
+    uint64_t expired_ms;
+    uint64_t expired_total;
 };
 
 struct queue {
@@ -320,6 +323,8 @@ struct queue {
      * queue_may_have_moved(). Not replicated. */
     struct uuid max_moved_id;
     struct queue_counts counts;
+    struct ledger ledger;          /* See queue/ledger.h. */
+    struct ledger volatile_ledger; /* For durability 0. Not replicated. */
     struct notified notified;
     /* Points to the total message memory of all queues, state->messages_bytes. */
     uint64_t *all_bytes;

@@ -15,6 +15,15 @@ void message_move(struct state *s,
                   const struct message_position *to,
                   const struct msg_history_event *event);
 
+/* Frees a resident message that its queue continues to hold in another form. The ledger does
+ * not change. */
+void message_unload(struct state *s, struct message *m);
+
+struct undo_record;
+
+/* Reverts what message_move() has counted in ledgers. Call it before the message moves back. */
+void message_uncount(const struct undo_record *undo);
+
 /* Returns the number of the session that the message is delivered to, or 0. */
 uint64_t message_consumer(const struct message *m);
 

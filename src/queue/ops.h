@@ -60,9 +60,14 @@ void message_redrive(struct state *s,
                      struct queue *to,
                      uint64_t order,
                      uint64_t now_ms);
-/* Removes a message in any state, for an ack or a delete. The caller must not access m
- * afterwards. */
-void message_remove(struct state *s, struct message *m);
+/* Removes a message in any state, and counts it in its queue's ledger (queue/ledger.h). The caller
+ * must not access m afterwards. */
+void message_remove(struct state *s, struct message *m, enum removal_reason reason);
+/* Replaces a durability-0 message with the waiting, durable message that `publish` describes, and
+ * returns that message. It has the same blob. */
+struct message *message_make_durable(struct state *s,
+                                     struct message *m,
+                                     const struct record_publish *publish);
 /* Makes a durable message a dead letter in its own queue. */
 void message_to_dlq(struct state *s,
                     struct message *m,

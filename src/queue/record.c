@@ -11,6 +11,7 @@
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/import.h"
+#include "queue/ledger.h"
 #include "queue/record_check.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
@@ -45,6 +46,7 @@ record_type_name(enum record_type type)
         [RECORD_STATS_ROW] = "stats-row",
         [RECORD_USAGE_ROW] = "usage-row",
         [RECORD_STATS_SEAL] = "stats-seal",
+        [RECORD_LEDGER_ADD] = "ledger-add",
         [RECORD_HISTORY_TRIM] = "history-trim",
         [RECORD_FORMAT_VERSION] = "format-version",
         [RECORD_REDRIVE] = "redrive",
@@ -203,6 +205,8 @@ put_message(struct bytes *out,
         bytes_put_u64(out, message->session);
     if (type == RECORD_MOVE_TO_DLQ)
         bytes_put_u8(out, message->cause);
+    if (type == RECORD_DELETE || type == RECORD_DLQ_DELETE)
+        bytes_put_u8(out, message->removal);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
         put_optional(out, message->dead_order);
 }
@@ -248,6 +252,8 @@ put_bulk(struct bytes *out, enum record_type type, const struct record_bulk *bul
     bytes_put_u64(out, bulk->before_ms);
     if (type == RECORD_REDRIVE)
         bytes_put_u64(out, bulk->order);
+    else
+        bytes_put_u8(out, bulk->removal);
     bytes_put_slice(out, bulk->key);
 }
 
@@ -399,7 +405,12 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         record_page_in_put(out, &record->page_in);
         break;
     case RECORD_SEGMENT_DROP:
+        bytes_put_u8(out, record->segments_removal);
         bytes_put_slice(out, record->segments);
+        break;
+    case RECORD_LEDGER_ADD:
+        ledger_removed_put(out, record->ledger.removed);
+        bytes_put_u8(out, record->ledger.is_imported);
         break;
     case RECORD_PRODUCER_SET:
         record_producer_put(out, &record->producer);
@@ -629,6 +640,8 @@ get_message(struct reader *r, enum record_type type, struct record_message *mess
         message->session = read_u64(r);
     if (type == RECORD_MOVE_TO_DLQ)
         message->cause = read_u8(r);
+    if (type == RECORD_DELETE || type == RECORD_DLQ_DELETE)
+        message->removal = read_u8(r);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
         message->dead_order = get_optional(r);
 }
@@ -674,6 +687,7 @@ get_bulk(struct reader *r, enum record_type type, struct record_bulk *bulk)
     uint8_t key_size = read_u8(r);
     bulk->before_ms = read_u64(r);
     bulk->order = bulk->is_redrive ? read_u64(r) : 0;
+    bulk->removal = bulk->is_redrive ? 0 : read_u8(r);
     bulk->key = read_slice(r, key_size);
 }
 
@@ -847,7 +861,12 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         record_page_in_get(r, &record->page_in);
         return ST_OK;
     case RECORD_SEGMENT_DROP:
+        record->segments_removal = read_u8(r);
         record->segments = read_slice(r, reader_left(r));
+        return ST_OK;
+    case RECORD_LEDGER_ADD:
+        ledger_removed_get(r, record->ledger.removed);
+        record->ledger.is_imported = read_u8(r);
         return ST_OK;
     case RECORD_PRODUCER_SET:
         record_producer_get(r, &record->producer);

@@ -70,7 +70,11 @@ struct record {
         struct record_topic_position position;
         struct record_page_out page_out;
         struct record_page_in page_in;
-        struct slice segments; /* For SEGMENT_DROP, the segment ids of 8 bytes each. */
+        struct {                      /* For SEGMENT_DROP. */
+            struct slice segments;    /* The segment ids of 8 bytes each. */
+            uint8_t segments_removal; /* An enum removal_reason. */
+        };
+        struct record_ledger ledger;
         struct slice metadata; /* For METADATA_SET, the encoded map. */
         struct record_stats_row stats;
         struct record_usage_row usage;

@@ -216,7 +216,7 @@ bulk_is_valid(enum record_type type, const struct record_bulk *bulk)
     return bulk->is_redrive == (type == RECORD_REDRIVE) &&
            (!bulk->is_redrive || is_number(bulk->order)) && is_time(bulk->before_ms) &&
            is_bulk_count(bulk->count) && bulk->reasons < 1u << DEAD_REASONS &&
-           bulk->key.size <= LIMIT_KEY_BYTES &&
+           bulk->key.size <= LIMIT_KEY_BYTES && bulk->removal < REMOVAL_REASONS &&
            uuid_compare(&bulk->first, &bulk->last) <= 0;
 }
 
@@ -288,9 +288,12 @@ fields_are_valid(const struct record *record)
     case RECORD_TOPIC_CREATE:
     case RECORD_QUEUE_DEDICATE:
     case RECORD_ACK:
+        return true;
     case RECORD_DELETE:
     case RECORD_DLQ_DELETE:
-        return true;
+        return record->message.removal < REMOVAL_REASONS;
+    case RECORD_LEDGER_ADD:
+        return record->ledger.is_imported <= 1;
     case RECORD_FORMAT_VERSION:
         return record->format_version > 0;
     case RECORD_EVENT:
@@ -369,7 +372,8 @@ fields_are_valid(const struct record *record)
     case RECORD_PAGE_IN:
         return record_page_in_is_valid(record->queue, &record->page_in);
     case RECORD_SEGMENT_DROP:
-        return segment_ids_are_valid(record->segments);
+        return record->segments_removal < REMOVAL_REASONS &&
+               segment_ids_are_valid(record->segments);
     case RECORD_PRODUCER_SET:
         return record_producer_is_valid(&record->producer);
     case RECORD_PRODUCER_DELETE:

@@ -8,6 +8,7 @@
 #include "queue/backlog_fields.h"
 #include "queue/credential.h"
 #include "queue/event_fields.h"
+#include "queue/ledger_fields.h"
 #include "queue/login.h"
 #include "queue/message_fields.h"
 #include "queue/quota_fields.h"
@@ -41,6 +42,7 @@ enum record_type {
     RECORD_STATS_ROW = 20,
     RECORD_USAGE_ROW = 21,
     RECORD_STATS_SEAL = 22, /* Moves statistics and usage rows to a segment file. */
+    RECORD_LEDGER_ADD = 23, /* Counts messages that have no records (queue/ledger.h). */
     /* Deletes the statistics or usage rows before a given day. */
     RECORD_HISTORY_TRIM = 24,
     RECORD_FORMAT_VERSION = 25, /* Raises the cluster's format version. */
@@ -217,7 +219,8 @@ struct record_message {
     /* For NACK and MOVE_TO_DLQ, the message's order number in the dead-letter queue, or
      * 0 if dead letters stay in their own queue. */
     uint64_t dead_order;
-    uint8_t cause; /* For MOVE_TO_DLQ, an enum move_cause. */
+    uint8_t cause;   /* For MOVE_TO_DLQ, an enum move_cause. */
+    uint8_t removal; /* For DELETE and DLQ_DELETE, an enum removal_reason. */
 };
 
 struct record_lease {
@@ -317,6 +320,7 @@ struct record_bulk {
      * dead_reason. 0 matches any reason. */
     uint8_t reasons;
     bool is_redrive; /* True if the record type is REDRIVE. */
+    uint8_t removal; /* For PURGE, an enum removal_reason. */
     /* Matches messages dead-lettered before this time. 0 matches any time. */
     uint64_t before_ms;
     struct slice key; /* The message key. An empty slice matches any key. */

@@ -251,7 +251,7 @@ message_dead_letter(struct state *s,
     const struct message *copy = to == NULL ? NULL : queue_message(to, &m->id);
     bool is_dead_already = copy != NULL && copy->delivery.source_queue == q->number;
     if (m->fields.durability == 0 || is_dead_already || is_discarded) {
-        message_remove(s, m);
+        message_remove(s, m, is_dead_already ? REMOVED_MERGED : REMOVED_DISCARDED);
         return;
     }
     events_count_dead_letter(s, m->queue);

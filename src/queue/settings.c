@@ -165,7 +165,7 @@ static const struct setting_info table[SETTING_COUNT] = {
         "limit."},
     [SETTING_NOTIFICATION_INTERVAL_SECS] = {"notification-interval-secs", false,
         GUARD_MANAGE, 1, DAY_SECS, 300, 300,
-        "The minimum time between two notifications about new dead letters."},
+        "The minimum time between two notifications about new dead letters or expired messages."},
     [SETTING_MAX_RETRIES] = {"max-retries", false,
         GUARD_MANAGE, 0, LIMIT_RETRIES, 20, 20,
         "How often WebSocket consumers, and AMQP consumers on a plain address, may ask "

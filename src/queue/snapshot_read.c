@@ -22,6 +22,7 @@
 #include "queue/format_version.h"
 #include "queue/index.h"
 #include "queue/leased.h"
+#include "queue/ledger.h"
 #include "queue/message_history.h"
 #include "queue/metadata.h"
 #include "queue/producer.h"
@@ -307,6 +308,8 @@ read_queue_body(struct state *s, struct reader *r, struct queue *q)
         return status;
     for (int i = 0; i < ROLE_COUNT; i++)
         login_secret_decode(r, &q->logins[i]);
+    q->ledger.entered = read_varint(r);
+    ledger_removed_get(r, q->ledger.removed);
     bool has_pause = reader_left(r) > 0;
     uint8_t is_paused = has_pause ? read_u8(r) : 0;
     struct slice owner = read_slice(r, reader_left(r));

@@ -23,6 +23,7 @@
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/index.h"
+#include "queue/ledger.h"
 #include "queue/message_history.h"
 #include "queue/producer.h"
 #include "queue/shared.h"
@@ -258,6 +259,8 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
     settings_put(b, q->settings);
     for (int i = 0; i < ROLE_COUNT; i++)
         login_secret_encode(b, &q->logins[i]);
+    bytes_put_varint(b, q->ledger.entered);
+    ledger_removed_put(b, q->ledger.removed);
     if (q->is_paused || q->tenant->queue == 0)
         bytes_put_u8(b, q->is_paused);
     bytes_put_text(b, q->tenant->id);

@@ -66,7 +66,8 @@ state_free_step(struct state *s, uint32_t messages)
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         for (; messages > 0 && q->by_id.count > 0; messages--) {
             struct tree *ids = q->messages.count > 0 ? &q->messages : &q->dead;
-            message_remove(s, CONTAINER_OF(tree_first(ids), struct message, in_ids));
+            message_remove(s, CONTAINER_OF(tree_first(ids), struct message, in_ids),
+                           REMOVED_DELETED);
         }
         for (; messages > 0 && q->dedups.count > 0; messages--)
             dedups_forget(s, q, 1);

@@ -33,7 +33,8 @@
  *      are in q->dead. Both trees are ordered by id.
  *   I3 Every message is in q->by_id. Every session is in q->session_order and
  *      q->by_session, and in q->by_prev if it has a previous id.
- *   I4 The counters of a queue match its resident messages and its segments.
+ *   I4 The counters of a queue match its resident messages and its segments, and its
+ *      ledger is balanced (queue/ledger.h).
  *   I5 A saved (resumable) session has no connection. The order numbers of messages
  *      are below q->next_order, and session numbers are below q->next_session. The
  *      unacked_order of a session's durable messages is below its next_unacked.

@@ -7,6 +7,7 @@
 #include "queue/dedup.h"
 #include "queue/keys.h"
 #include "queue/leased.h"
+#include "queue/ledger.h"
 #include "queue/producer.h"
 #include "queue/stats_history.h"
 #include "queue/subscription.h"
@@ -346,7 +347,8 @@ check_queue(const struct state *s, const struct queue *q, char *fault)
            check_messages(&walk, &q->dead, true) && check_waiting(&walk) &&
            check_leased(&walk) && check_keys(&walk) && check_sessions(&walk) &&
            check_dedups(&walk) && check_producers(&walk) && check_segments(&walk) &&
-           check_counts(&walk);
+           check_counts(&walk) &&
+           (ledger_is_balanced(q) || fails(&walk, "the ledger is not balanced"));
 }
 
 bool

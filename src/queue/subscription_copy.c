@@ -170,7 +170,7 @@ subscription_feed(struct state *s,
         if (dead != NULL) {
             assert(dead->state == MESSAGE_DEAD &&
                    "the message id is already in the queue");
-            message_remove(s, dead);
+            message_remove(s, dead, REMOVED_MERGED);
         }
         copy.order = order;
         copy.fields.account = q->tenant->account;

@@ -13,6 +13,7 @@
 #include "queue/events.h"
 #include "queue/index.h"
 #include "queue/metadata.h"
+#include "queue/move.h"
 #include "queue/snapshot_write.h"
 #include "queue/stats_history.h"
 #include "queue/subscription.h"
@@ -207,8 +208,7 @@ forget(struct state *s, const struct undo_record *undo)
         blob_put(undo->text.old);
         break;
     case UNDO_DEDUP:
-        if (!undo->dedup.is_new)
-            mem_free(undo->dedup.dedup);
+        mem_free(undo->dedup.is_new ? NULL : undo->dedup.dedup);
         break;
     case UNDO_PRODUCER:
         producer_commit_undo(undo);
@@ -233,6 +233,7 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_QUEUE_NEW:
     case UNDO_EVENT_NEW:
     case UNDO_NOTIFIED:
+    case UNDO_LEDGER:
     case UNDO_SETTING:
     case UNDO_PAUSE:
     case UNDO_FENCE:
@@ -297,7 +298,12 @@ undo_one(struct state *s, const struct undo_record *undo)
     case UNDO_MARK:
         break;
     case UNDO_MESSAGE:
+        if (undo->message.is_counted)
+            message_uncount(undo);
         undo_message(s, undo->message.message, &undo->message.old);
+        break;
+    case UNDO_LEDGER:
+        undo->ledger.queue->ledger = undo->ledger.old;
         break;
     case UNDO_SESSION:
         session_set_fields(undo->session.session, &undo->session.old);

@@ -25,6 +25,7 @@ enum undo_kind {
     UNDO_EVENT_NEW,
     UNDO_EVENT_GONE,
     UNDO_NOTIFIED,
+    UNDO_LEDGER,
     UNDO_LOGIN,
     UNDO_SETTING,
     UNDO_PAUSE,
@@ -65,6 +66,8 @@ struct undo_record {
             struct message_position old;
             /* True if the message was removed. The commit then frees it. */
             bool is_gone;
+            bool is_counted; /* True if the change is counted in a ledger. */
+            uint8_t removal; /* If the message left a queue, an enum removal_reason. */
         } message;
         struct {
             struct session *session;
@@ -128,6 +131,10 @@ struct undo_record {
             struct queue *queue;
             struct notified old;
         } notified;
+        struct {
+            struct queue *queue;
+            struct ledger old;
+        } ledger;
         struct {
             /* The replaced or deleted key, which the undo record owns. May be NULL. */
             struct stored_access *old;

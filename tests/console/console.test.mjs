@@ -221,6 +221,7 @@ describe("the console", () => {
       await tab.examineIfFull(`delete-${kind}`);
       await addDeadLetters(1, "Gone");
       await tab.answer("Delete 3");
+    await tab.visit("queue/charges", /On disk .{1,12} Deleted 3/);
       assert.equal(queue.show().dead_letter, 26);
 
       await tab.click("Gone");

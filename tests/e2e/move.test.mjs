@@ -104,6 +104,24 @@ test("an abort reopens the queue with its messages, but is rejected after the co
   assert.equal(outcome(await sqs(target, "SendMessage", "other", { MessageBody: "x" })), "200");
 });
 
+test("a move continues the ledger, including durability 0, and does not report old expiry again", async () => {
+  source.ctl(1, "queue", "create", "counted", "default-durability=0", "retention-secs=1");
+  const add = () => sqs(source, "SendMessage", "counted", { MessageBody: "x" });
+  await add();
+  await until(async () => (await sqs(source, "GetQueueAttributes", "counted", { AttributeNames: ["All"] })) && show(source, "counted").messages === 0);
+  source.ctl(1, "queue", "set", "counted", "retention-secs=3600");
+  await add();
+  succeeds(ctl("msg", "purge", "--queue", "counted", "--yes"));
+  await add();
+  assert.match(ctl("queue", "show", "counted").stdout, /^removed without an ack: deleted 1, expired_undelivered 1$/m);
+  const { ledger } = show(source, "counted");
+  succeeds(move("queue", "counted"));
+  assert.deepEqual(show(target, "counted").ledger, { ...ledger, entered: 3 });
+  target.ctl(1, "queue", "set", "counted", "retention-secs=7200"); // This schedules the notifications that are due.
+  const { status, stdout } = ctl("notifications", "--socket", target.info.nodes[0].socket);
+  assert.deepEqual([status, /msg.expired/.test(stdout)], [0, false]);
+});
+
 test("a move that is not safe is rejected and changes nothing", () => {
   source.ctl(1, "queue", "create", "shared");
   for (const name of ["a", "b"]) source.ctl(1, "queue", "create", name, "dead-letter-queue=shared");

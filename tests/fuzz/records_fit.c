@@ -466,6 +466,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_QUEUE_PAUSE:
     case RECORD_QUEUE_FENCE:
     case RECORD_QUEUE_DELETE:
+    case RECORD_LEDGER_ADD:
     case RECORD_DAILY_TASKS:
     case RECORD_TYPE_COUNT:
         break;

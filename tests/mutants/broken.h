@@ -167,6 +167,8 @@ enum broken {
     BROKEN_SPLIT,
     BROKEN_OUTCOME,
 
+    BROKEN_LEDGER_ADD,
+    BROKEN_LEDGER_UNDO,
     BROKEN_IMPORT_RESTART, /* A new leader ignores the cursor of an import. */
 
     /* The mutant of client batches, which tests/sim/mutant.c describes. */

@@ -63,7 +63,7 @@ __wrap_message_redrive(struct state *s,
     if (to->is_dedicated) { /* checker_topics.c checks subscriptions. */
         __real_message_redrive(s, m, to, order, now_ms);
         if (mutant_breaks(BROKEN_DROPPED))
-            message_remove(s, m);
+            message_remove(s, m, REMOVED_DELETED);
         return;
     }
     if (to != m->queue && queue_message(to, &m->id) != NULL) {

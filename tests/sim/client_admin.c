@@ -17,7 +17,11 @@ a_command(struct sim *s)
         return ADMIN_SETCFG;
     if (s->stats_us != 0 && sim_chance(s, 30))
         return ADMIN_GETSTATS;
-    return commands[sim_range(s, 0, sizeof commands / sizeof commands[0] - 1)];
+    enum admin_command command =
+        commands[sim_range(s, 0, sizeof commands / sizeof commands[0] - 1)];
+    /* A deletion is fsynced too, because it is audited. */
+    bool is_deletion = command == ADMIN_DELMSG || command == ADMIN_DELDLQMSG;
+    return is_deletion && sim_durability(s, 2) != 2 ? ADMIN_GETMSG : command;
 }
 
 static bool

@@ -12,6 +12,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker_segments.c \
 	tests/sim/checker_selective.c \
 	tests/sim/checker_sessions.c \
+	tests/sim/checker_ledger.c \
 	tests/sim/checker_links.c \
 	tests/sim/checker_memory.c \
 	tests/sim/checker_order.c \
@@ -108,6 +109,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=backlog_delay_before \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=snapshot_begin,--wrap=snapshot_step,--wrap=snapshot_next,--wrap=snapshot_touch_session \
+	-Wl,--wrap=ledger_add,--wrap=message_uncount \
 	-Wl,--wrap=stats_block_new \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \
 	-Wl,--wrap=memory_admit,--wrap=memory_available \

@@ -19,6 +19,7 @@
 #define QUEUE_NAME "restored"
 #define MESSAGES   120
 #define DEAD_EVERY 7
+#define EXPIRED    5 /* The messages that expired before the export. */
 
 struct sim_importer {
     struct bytes header;
@@ -34,6 +35,7 @@ put_header(struct bytes *out)
     struct import_header header = {.format_version = FORMAT_VERSION_FIRST, .count = 1};
     header.queues[0].create.name = slice_from_text(QUEUE_NAME);
     header.queues[0].messages = MESSAGES;
+    header.queues[0].removed[REMOVED_EXPIRED] = EXPIRED;
     settings_defaults(TIER_STANDARD, 0, header.queues[0].create.settings);
     import_header_put(out, &header);
 }
@@ -84,6 +86,8 @@ check_messages(struct sim *s, const struct queue *q)
         sim_violation(
             s, "import-once: the queue has %llu messages, but %llu were imported",
             (unsigned long long)q->counts.messages, (unsigned long long)moved);
+    if (q->ledger.entered != EXPIRED + moved)
+        sim_violation(s, "import-once: the ledger does not continue the exported one");
     for (const struct message *m; (m = walk_next(&walk)) != NULL;) {
         uint8_t number = m->body->data[0];
         if (is_seen[number] || m->order != number || number > moved ||

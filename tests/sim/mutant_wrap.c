@@ -205,7 +205,7 @@ drop_a_moved(struct state *s)
     LIST_FOREACH (node, &s->queues) {
         struct message *m = waiting_first(CONTAINER_OF(node, struct queue, in_state));
         if (m != NULL && m->delivery.lease > 0 && m->delivery.first_ms == 0)
-            message_remove(s, m);
+            message_remove(s, m, REMOVED_DELETED);
     }
 }
 
@@ -301,7 +301,7 @@ __wrap_message_to_dlq(struct state *s,
                       uint64_t now_ms)
 {
     if (mutant_breaks(BROKEN_NACK) && reason == DEAD_NACK)
-        message_remove(s, m);
+        message_remove(s, m, REMOVED_DELETED);
     else
         __real_message_to_dlq(s, m, reason, now_ms);
 }
@@ -328,7 +328,7 @@ __wrap_session_end(struct state *s,
             struct message *m = CONTAINER_OF(node, struct message, in_unacked);
             if (m->fields.durability == 0)
                 continue;
-            message_remove(s, m);
+            message_remove(s, m, REMOVED_DELETED);
             break;
         }
     }
@@ -356,7 +356,7 @@ __wrap_snapshot_loader_finish(struct snapshot_loader *l, struct state **ret_stat
             continue;
         struct message *m = CONTAINER_OF(first, struct message, in_ids);
         if (is_hole && m->state == MESSAGE_WAITING)
-            message_remove(*ret_state, m);
+            message_remove(*ret_state, m, REMOVED_DELETED);
         else if (!is_hole && m->body->size > 20)
             m->body->data[20] ^= 1;
     }

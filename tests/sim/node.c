@@ -429,6 +429,7 @@ after_iteration(struct sim *s, struct sim_node *n)
 {
     n->iterations++;
     sim_check_memory(s, n);
+    sim_check_ledgers(s, n);
     if (n->iterations % 256 == 0)
         checker_node(s->checker, s, n);
     watch(s, n);

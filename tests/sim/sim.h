@@ -347,7 +347,7 @@ struct sim {
     /* The state of the checks of bound queues (bindings.h). A run has either this or `news`. */
     struct bound *bound;
     struct move_world *move; /* NULL unless a queue moves (client_move.c). */
-    struct ledger
+    struct transaction_ledger
         *ledger; /* The transactions (transactions.h), or NULL if the run has none. */
     struct deep *deep; /* The messages of the backlog clients (backlog.h). */
     /* The nodes' resident budget and segment size (struct broker_options). */
@@ -414,6 +414,10 @@ void sim_check_stats(struct sim *s, const struct reply *reply);
 /* checker_memory.c */
 /* Checks the node's memory after an iteration, and starts or ends a shortage. */
 void sim_check_memory(struct sim *s, struct sim_node *n);
+
+/* checker_ledger.c */
+/* Checks the ledger of each queue after an iteration of the node. */
+void sim_check_ledgers(struct sim *s, const struct sim_node *n);
 /* Returns true if the error code reports a lack of memory, and a leader has recently had one. */
 bool sim_lacked_memory(const struct sim *s, unsigned code);
 

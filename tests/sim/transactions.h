@@ -41,7 +41,7 @@ struct ledger_transaction {
     struct uuid ids[LEDGER_ITEMS];
 };
 
-struct ledger {
+struct transaction_ledger {
     uint32_t item_count;
     uint32_t count; /* The number of elements of `transactions` in use. */
     struct ledger_transaction transactions[LEDGER_TRANSACTIONS];

@@ -9,12 +9,13 @@
 #include "broker/dead_letters.h"
 #include "diagnostics/report.h"
 #include "queue/fence.h"
+#include "queue/ledger.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
 #include <string.h>
 
-/* If there are more queues than this, queue list omits their settings, because a
+/* If there are more queues than this, queue list omits their ledgers and settings, because a
  * forwarded reply must fit in one frame. queue show still returns them. */
 #define SETTINGS_LISTED_MAX 1000
 
@@ -81,8 +82,10 @@ handle_queue_list(struct command *command)
             continue;
         json_object_begin(&w, NULL);
         put_queue(&w, command, q);
-        if (s->queue_count <= SETTINGS_LISTED_MAX)
+        if (s->queue_count <= SETTINGS_LISTED_MAX) {
+            report_ledger(&w, q);
             put_settings(&w, command, q);
+        }
         json_object_end(&w);
         bytes_printf(&command->text,
                      "%s%-24s %10llu messages %8llu in flight %8llu dead%s",
@@ -125,6 +128,16 @@ describe_counts(struct command *command, const struct queue *q)
         (unsigned long long)queue_resident_bytes(q),
         (unsigned long long)q->counts.segment_bytes,
         (unsigned long long)q->counts.paged, (unsigned long long)q->segments.count);
+    const char *separator = "\nremoved without an ack: ";
+    for (enum removal_reason reason = 0; reason < REMOVAL_UNPROCESSED_REASONS;
+         reason++) {
+        if (ledger_removed(q, reason) == 0)
+            continue;
+        bytes_printf(&command->text, "%s%s %llu", separator,
+                     removal_reason_name(reason),
+                     (unsigned long long)ledger_removed(q, reason));
+        separator = ", ";
+    }
 }
 
 /* Explains a queue or topic that the broker has created for an AMQP client. */
@@ -163,6 +176,7 @@ command_reply_show(struct command *command,
         describe_counts(command, q);
     if (q->is_dedicated || q->subscription_count > 0)
         command_show_subscriptions(command, &w, q, only);
+    report_ledger(&w, q);
     put_settings(&w, command, q);
     command_put_metadata(&w, q);
     json_object_end(&w);

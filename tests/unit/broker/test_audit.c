@@ -10,8 +10,10 @@
 #include "broker/task.h"
 #include "broker/topics.h"
 #include "queue/events.h"
+#include "queue/ledger.h"
 #include "queue/snapshot_write.h"
 #include "tests/unit/broker/api_helpers.h"
+#include "tests/unit/broker/segment_helpers.h"
 #include "tests/unit/broker/suites.h"
 
 #include <string.h>
@@ -325,6 +327,94 @@ START_TEST(L4_a_topic_manager_sees_tasks_but_not_their_actors)
 }
 END_TEST
 
+START_TEST(A1_the_deletion_of_one_message_or_dead_letter_is_logged)
+{
+    struct world w;
+    (_i == 2 ? begin_subscription : fixture_begin)(&w);
+    (_i == 0 ? publish : dead_letter_one)(&w);
+    const struct queue *q = named(&w, _i == 2 ? "demo.dlq" : "demo");
+    world_log_in(&w, world_login(&w, 9, ROLE_ADMIN), true);
+    world_commit(&w);
+    struct request *r = world_request(RPC_ADMIN, 9);
+    r->admin->command = _i == 0 ? ADMIN_DELMSG : ADMIN_DELDLQMSG;
+    r->admin->has_id = true;
+    r->admin->id = CONTAINER_OF(tree_first(_i == 1 ? &q->dead : &q->messages),
+                                struct message, in_ids)
+                       ->id;
+    world_send(&w, r);
+    advance(&w, 1);
+    expect(audit(&w, &OPERATOR), 1, "'msg.delete','name':'demo'");
+    expect(audit(&w, &OPERATOR), 1, "'by':'login'");
+    ck_assert_uint_eq(ledger_removed(q, REMOVED_DELETED), 1);
+    ck_assert_uint_eq(ledger_removed(world_queue(&w), REMOVED_MOVED), _i == 2);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(A1_a_purge_of_messages_that_are_only_in_the_archive_is_logged)
+{
+    struct world w;
+    begin_subscription(&w);
+    broker_set_paused(w.b, queue_only_subscription(w.state, world_queue(&w)), true);
+    publish(&w);
+    publish(&w);
+    broker_set_paused(w.b, queue_only_subscription(w.state, world_queue(&w)), false);
+    rpc_free(&execute(&w, demo_request(API_PURGE, 1, 0))->rpc);
+    expect(audit(&w, &OPERATOR), 1, "'subscription.skip','name':'demo'");
+    expect(audit(&w, &OPERATOR), 1, "{'count':2}");
+    fixture_end(&w);
+}
+END_TEST
+
+/* --- The ledger --- */
+
+/* _i is the durability. */
+START_TEST(the_reasons_of_removals_survive_a_failover)
+{
+    struct world w;
+    fixture_begin(&w);
+    set_setting(&w, SETTING_DEFAULT_DURABILITY, (uint64_t)_i);
+    set_setting(&w, SETTING_ON_EXHAUSTED, POLICY_DISCARD);
+    dead_letter_one(&w);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 0);
+    set_setting(&w, SETTING_RETENTION_SECS, 60);
+    send_many(&w, API_ENTRIES);
+    for (uint64_t ms = 0; ms <= 11000; ms += 11000) { /* The second ack is late. */
+        struct api_receipt_handle handle = receive(&w);
+        advance(&w, ms);
+        ck_assert_uint_eq(
+            settle_by_handle(&w, API_DELETE, &handle, 0, API_ACCEPTS_OLD_HANDLE), 0);
+    }
+    (void)receive(&w);
+    advance(&w, 100000);
+    fail_over(&w);
+    const struct ledger expected = {API_ENTRIES + 1,
+                                    {[REMOVED_DISCARDED] = 1,
+                                     [REMOVED_ACKED] = 2,
+                                     [REMOVED_EXPIRED] = 1,
+                                     [REMOVED_EXPIRED_UNDELIVERED] = API_ENTRIES - 3}};
+    ck_assert_mem_eq(&world_queue(&w)->ledger, &expected, sizeof expected);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_late_delete_is_an_ack_even_if_a_session_has_the_message)
+{
+    struct world w;
+    fixture_begin(&w);
+    publish(&w);
+    struct api_receipt_handle handle = receive(&w);
+    subscribe(&w, 5);
+    advance(&w, 11000);
+    world_drain(&w);
+    unsigned code =
+        settle_by_handle(&w, API_DELETE, &handle, 0, API_ACCEPTS_OLD_HANDLE);
+    ck_assert_uint_eq(code, 0);
+    ck_assert_uint_eq(ledger_removed(world_queue(&w), REMOVED_ACKED), 1);
+    fixture_end(&w);
+}
+END_TEST
+
 /* --- Notifications --- */
 
 START_TEST(N1_dead_letters_are_notified_once_per_interval_across_failovers)
@@ -343,6 +433,31 @@ START_TEST(N1_dead_letters_are_notified_once_per_interval_across_failovers)
     advance(&w, 10000);
     expect(notifications(&w), 1, "{'count':2,'total':3}");
     fail_over(&w);
+    advance(&w, 600000);
+    expect(notifications(&w), 2, "'number'");
+    fixture_end(&w);
+}
+END_TEST
+
+/* The messages are ready, delayed, paged out, or of durability 0. */
+START_TEST(N1_undelivered_expiry_is_notified_once_per_interval_across_failovers)
+{
+    struct world w;
+    fixture_begin(&w);
+    set_setting(&w, SETTING_DEFAULT_DURABILITY, _i == 3 ? 0 : 2);
+    for (int round = 0; round < 3; round++) {
+        set_setting(&w, SETTING_RETENTION_SECS, 1000);
+        send_text(&w, "old", _i == 1 ? 900 : 0);
+        set_setting(&w, SETTING_RETENTION_SECS, 60);
+        if (_i == 2)
+            segments_page_out(&w, world_queue(&w), 4, NULL);
+        advance(&w, 90000);
+        advance(&w, 1);
+        expect(notifications(&w), 1, "'msg.expired','name':'demo'");
+        fail_over(&w);
+    }
+    advance(&w, 300000);
+    expect(notifications(&w), 1, "{'count':2,'total':3}");
     advance(&w, 600000);
     expect(notifications(&w), 2, "'number'");
     fixture_end(&w);
@@ -449,6 +564,13 @@ suite_audit(void)
     tcase_add_loop_test(tc, L4_a_topic_manager_sees_tasks_but_not_their_actors, 0, 2);
     tcase_add_loop_test(
         tc, N1_dead_letters_are_notified_once_per_interval_across_failovers, 0, 2);
+    tcase_add_loop_test(tc, A1_the_deletion_of_one_message_or_dead_letter_is_logged, 0,
+                        3);
+    tcase_add_test(tc, A1_a_purge_of_messages_that_are_only_in_the_archive_is_logged);
+    tcase_add_loop_test(tc, the_reasons_of_removals_survive_a_failover, 0, 3);
+    tcase_add_test(tc, a_late_delete_is_an_ack_even_if_a_session_has_the_message);
+    tcase_add_loop_test(
+        tc, N1_undelivered_expiry_is_notified_once_per_interval_across_failovers, 0, 4);
     tcase_add_test(tc, N1_a_trimmed_archive_and_missed_messages_are_notified);
     tcase_add_test(tc, N1_pushes_go_only_to_listeners_that_have_caught_up);
     suite_add_tcase(suite, tc);

@@ -1,6 +1,7 @@
 /* Tests bulk redrives and purges: the amount of work per record, and the rollback
  * after a loss of leadership. tests/trace/bulk.txt covers the effect on individual
  * messages. */
+#include "queue/ledger.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/world.h"
 
@@ -159,7 +160,7 @@ START_TEST(messages_after_the_range_are_untouched)
     ck_assert_uint_eq(result.count, 91);
     ck_assert(!result.has_more);
     ck_assert_uint_eq(world_queue(&w)->counts.dead, MESSAGES - 101);
-    ck_assert_uint_eq(world_queue(&w)->totals.deleted, 101);
+    ck_assert_uint_eq(ledger_removed(world_queue(&w), REMOVED_DELETED), 101);
     world_commit(&w);
 }
 END_TEST

@@ -273,7 +273,8 @@ START_TEST(dropping_a_delay_segment_releases_its_keys)
     publish_many((struct publication){1, .key = "a"}, 1);
     ck_assert_uint_eq(consume(1).count, 0);
     uint64_t id = backlog_first_due_delay(demo(), UINT64_MAX)->id;
-    ck_assert_uint_eq(pager_drop_segments(w.b, leader_queue_of(demo()), &id, 1), 1);
+    ck_assert_uint_eq(
+        pager_drop_segments(w.b, leader_queue_of(demo()), &id, 1, REMOVED_LOST), 1);
     consume_in_order(1, 1);
 }
 END_TEST

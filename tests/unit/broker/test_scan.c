@@ -2,6 +2,7 @@
  *
  * Most tests page messages out themselves, so that they control the layout of the
  * segments. */
+#include "queue/ledger.h"
 #include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/broker/segment_helpers.h"
 #include "tests/unit/broker/suites.h"
@@ -165,7 +166,7 @@ describe_counts(struct bytes *out)
     bytes_printf(out, " | %llu %llu %llu %llu\n",
                  (unsigned long long)live.columns[STATS_MESSAGES],
                  (unsigned long long)live.columns[STATS_DEAD],
-                 (unsigned long long)q->totals.deleted,
+                 (unsigned long long)ledger_sum(q->ledger.removed),
                  (unsigned long long)q->totals.redriven);
 }
 
@@ -707,7 +708,7 @@ START_TEST(a_purge_drops_segments_without_reading_them)
     struct api_request *request = call(demo_request(API_PURGE, 2, 0));
     ck_assert_uint_eq(request->code, 0);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1); /* The dead letter. */
-    ck_assert_uint_eq(world_queue(&w)->totals.deleted, 29);
+    ck_assert_uint_eq(world_queue(&w)->ledger.removed[REMOVED_DELETED], 29);
     ck_assert_uint_eq(w.read_bytes, 0);
     rpc_free(&request->rpc);
 }
@@ -755,7 +756,10 @@ START_TEST(retention_drops_expired_segments_and_searches_the_partly_expired_one)
     struct api_queue info = queue_attributes();
     ck_assert_uint_eq(is_dead ? info.dead : info.waiting, 6);
     ck_assert_uint_eq(world_queue(&w)->totals.paged_in, 2);
-    ck_assert_uint_eq(world_queue(&w)->totals.deleted, 6);
+    ck_assert_uint_eq(
+        world_queue(&w)
+            ->ledger.removed[is_dead ? REMOVED_EXPIRED : REMOVED_EXPIRED_UNDELIVERED],
+        6);
 }
 END_TEST
 

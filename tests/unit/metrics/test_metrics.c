@@ -102,6 +102,7 @@ new_metrics(void)
     m->queues[0].counts.dead = 3;
     m->queues[0].counts.dead_for[DEAD_MOVED] = 3;
     m->queues[0].totals.acked = 9;
+    m->queues[0].removed[REMOVED_LOST] = 4;
     m->queues[0].backlog_age_ms = 61500;
     m->queues[0].connections[1][ROLE_SUBSCRIBER] = 6;
     return m;
@@ -129,6 +130,8 @@ START_TEST(leader_reports_queue_metrics)
     ck_assert(has_line(m, "holdfast_queue_messages{queue=\"demo\",state=\"dead\"} 3"));
     ck_assert(
         has_line(m, "holdfast_queue_dead_letters{queue=\"demo\",reason=\"moved\"} 3"));
+    ck_assert(
+        has_line(m, "holdfast_queue_removed_total{queue=\"demo\",reason=\"lost\"} 4"));
     ck_assert(has_line(m, "holdfast_queue_acked_total{queue=\"demo\"} 9"));
     ck_assert(has_line(m, "holdfast_queue_backlog_age_seconds{queue=\"demo\"} 61.500"));
     ck_assert(has_line(m,

@@ -414,6 +414,8 @@ rig_sample(enum record_type type)
         record.usage.at_secs = 1796000000;
         record.usage.columns[USAGE_COLUMNS - 1] = UINT64_MAX;
         record.usage.has_ipv4 = 1;
+    } else if (type == RECORD_LEDGER_ADD) {
+        record.ledger = (struct record_ledger){{1, 2, 3}, 1};
     } else if (type == RECORD_STATS_SEAL) {
         record.stats_segment = 77;
     } else if (type == RECORD_HISTORY_TRIM) {

@@ -102,7 +102,7 @@ act_settle(struct rig *rig, struct queue *q)
     uint64_t choice = rig_random(rig, 4);
     if (choice < 2) {
         log_message(rig, RECORD_ACK, m);
-        message_remove(rig->a, m);
+        message_remove(rig->a, m, REMOVED_ACKED);
     } else if (choice == 2 && m->fields.durability > 0) {
         struct requeue how = rig_requeue(rig, q);
         log_message(rig, RECORD_NACK, m);
@@ -133,7 +133,7 @@ act_delete(struct rig *rig, struct queue *q)
         return;
     }
     log_message(rig, RECORD_DELETE, m);
-    message_remove(rig->a, m);
+    message_remove(rig->a, m, REMOVED_DELETED);
 }
 
 static void
@@ -144,7 +144,7 @@ act_dead(struct rig *rig, struct queue *q)
         return;
     if (rig_random(rig, 2) == 0) {
         log_message(rig, RECORD_DLQ_DELETE, m);
-        message_remove(rig->a, m);
+        message_remove(rig->a, m, REMOVED_DELETED);
         return;
     }
     struct record record = {.type = RECORD_REDRIVE, .queue = q->number};

@@ -95,7 +95,7 @@ START_TEST(a_dead_letter_leaves_the_queue_and_can_be_redriven)
     ck_assert_uint_eq(q->counts.dead, 0);
     ck_assert_ptr_eq(first_waiting(), m);
     rig_check(rig.a);
-    message_remove(rig.a, m);
+    message_remove(rig.a, m, REMOVED_DELETED);
     ck_assert_uint_eq(q->counts.messages, 0);
     ck_assert_uint_eq(q->counts.memory_bytes, 0);
     rig_check(rig.a);
@@ -228,7 +228,7 @@ START_TEST(the_digest_sees_every_replicated_change)
         else if (step == 2)
             message_to_dlq(rig.a, m, DEAD_NACK, rig.now_ms);
         else if (step == 3)
-            message_remove(rig.a, m);
+            message_remove(rig.a, m, REMOVED_DELETED);
         else if (step == 4)
             session_set_capacity(rig.a, x, 8);
         else if (step == 5)

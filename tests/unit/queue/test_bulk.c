@@ -130,7 +130,7 @@ START_TEST(the_redrive_of_one_message_depends_on_that_message)
     struct record record = bulk_of(RECORD_REDRIVE, BULK_STATE_DEAD);
     record.bulk.first = record.bulk.last = m[0]->id;
     ck_assert_ptr_null(state_missing_dependency(rig.a, &record));
-    message_remove(rig.a, m[0]);
+    message_remove(rig.a, m[0], REMOVED_DELETED);
     ck_assert_ptr_nonnull(state_missing_dependency(rig.a, &record));
 }
 END_TEST

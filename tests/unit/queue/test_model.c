@@ -178,7 +178,7 @@ step_leave(struct rig *rig, struct model *model, struct queue *q)
         message_release(rig->a, real, m->order, rig->now_ms);
         m->state = MESSAGE_WAITING;
     } else {
-        message_remove(rig->a, real);
+        message_remove(rig->a, real, REMOVED_DELETED);
         m->state = MESSAGE_NONE;
     }
     m->consumer = 0;

@@ -193,7 +193,8 @@ START_TEST(a_queue_restored_by_a_rollback_is_not_added_to_a_running_snapshot)
     uint64_t digest = state_digest(rig.a);
     struct snapshot *snapshot = snapshot_begin(rig.a);
     rig_rollback(&rig);
-    message_remove(rig.a, m); /* This must not appear in the snapshot. */
+    message_remove(rig.a, m,
+                   REMOVED_DELETED); /* This must not appear in the snapshot. */
     snapshot_step(snapshot, 10);
     drain(snapshot, &out);
     snapshot_end(snapshot);

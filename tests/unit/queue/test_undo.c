@@ -163,8 +163,8 @@ START_TEST(a_state_can_be_freed_with_a_full_undo_log)
     rig_init(&rig, 4);
     rig_begin(&rig);
     struct session *x = assign_four(&rig, m);
-    message_remove(rig.a, m[0]);
-    message_remove(rig.a, m[3]);
+    message_remove(rig.a, m[0], REMOVED_DELETED);
+    message_remove(rig.a, m[3], REMOVED_DELETED);
     session_end(rig.a, x, &(struct requeue){.now_ms = rig.now_ms, .order = 100});
     rig_fini(&rig); /* LeakSanitizer reports any leak. */
 }

@@ -7,6 +7,7 @@ import { Runner, main } from "../runner.mjs";
 import { ACTIONS, QUEUES, Step } from "./actions.mjs";
 import { Bystander } from "./bystander.mjs";
 import { drain } from "./drain.mjs";
+import { checkLedgerIsCarried, checkLedgers } from "./ledger.mjs";
 import { MIB, SmallNodes } from "./small_nodes.mjs";
 import { Tenant, attempt, isClientError } from "./tenant.mjs";
 
@@ -56,6 +57,8 @@ class Pressure extends Runner {
       if (!isClientError(error)) throw error;
       this.log(`${name} ended: ${error.message}`);
       return false;
+    } finally {
+      await checkLedgers(this.operator, step.queue);
     }
   }
 
@@ -136,6 +139,8 @@ class Pressure extends Runner {
     await this.supervise(stopBystander());
     this.log("drain all queues");
     await this.supervise(drain(nodes, this.operator, this.tenants).then((count) => this.log(`drained ${count} messages`)));
+    const firstQueues = [...this.tenants, bystander].flatMap(({ name }) => Object.keys(QUEUES).map((suffix) => `${name}-${suffix}`));
+    await this.supervise(checkLedgers(this.operator, firstQueues[0]).then(() => checkLedgerIsCarried(nodes, firstQueues)));
     await this.supervise(nodes.checkAgreement().then(() => nodes.checkBudgets()));
   }
 
