@@ -6,14 +6,6 @@
 #include "admin/registry.h"
 #include "base/json.h"
 
-/* The kinds of object that are stored as a struct queue. */
-enum queue_kind {
-    KIND_QUEUE,
-    KIND_TOPIC,
-    KIND_SUBSCRIPTION, /* A dedicated queue, which `subscription create` has created. */
-    KIND_DLQ,          /* A subscription's dead-letter queue, NAME.dlq. */
-};
-
 /* Returns the queue named by --queue. Without that option, returns the queue that the
  * caller is logged in to, or else the cluster's only queue. On failure, sends an error
  * reply, frees the command and returns NULL. */

@@ -30,164 +30,191 @@
 #define DAY_SECS          86400u
 #define YEAR_SECS         (366 * DAY_SECS)
 
+#define OF_TOPICS        (1 << KIND_TOPIC)
+#define OF_SUBSCRIPTIONS (1 << KIND_SUBSCRIPTION)
+/* On a subscription, such a setting would separate it from its dead letters or its topic. */
+#define OF_PLAIN_QUEUES  (1 << KIND_QUEUE)
+#define OF_QUEUES        (OF_PLAIN_QUEUES | OF_SUBSCRIPTIONS | 1 << KIND_DLQ)
+/* A topic passes max-messages and max-messages-memory on to the queues of its JMS subscribers. */
+#define OF_ALL           (OF_QUEUES | OF_TOPICS)
+
+#define IN(protocol)  (1 << SETTING_IN_##protocol)
+#define IN_WEBSOCKETS (IN(WEBSOCKET) | IN(EXTENDED))
+#define IN_SESSIONS   (IN_WEBSOCKETS | IN(AMQP) | IN(AMQP_RESTRICTED))
+#define IN_LEASES     (IN(SQS) | IN(SMQ))
+#define IN_ALL        (IN_SESSIONS | IN_LEASES)
+
 /* clang-format off */
 static const struct setting_info table[SETTING_COUNT] = {
-    [SETTING_MAX_WS_MSG_LEN] = {"max-ws-msg-len", true,
+    [SETTING_MAX_WS_MSG_LEN] = {"max-ws-msg-len", true, OF_ALL, IN(WEBSOCKET),
         GUARD_MANAGE, 1024, MIB, 65536, 65536,
         "The maximum size of a WebSocket message in the base protocol. The client "
         "libraries use max-message-bytes instead."},
     [SETTING_MAX_SUBSCRIBER_CAPACITY] = {"max-subscriber-capacity", true,
+        OF_QUEUES, IN_WEBSOCKETS,
         GUARD_MANAGE, 1, LIMIT_CAPACITY, LIMIT_CAPACITY, LIMIT_CAPACITY,
         "The maximum number of messages that one WebSocket consumer may ask to have "
         "in flight."},
     [SETTING_SAVED_SESSION_TIMEOUT_SECS] = {"saved-session-timeout-secs", true,
+        OF_QUEUES, IN_WEBSOCKETS,
         GUARD_MANAGE, 10, 86400, 10, 3600,
         "How long a disconnected WebSocket consumer keeps its in-flight messages and "
         "can resume its session."},
     [SETTING_NO_REPLY_TIMEOUT_SECS] = {"no-reply-timeout-secs", true,
+        OF_ALL, IN_WEBSOCKETS,
         GUARD_MANAGE, 1, 300, 10, 10,
         "The time that a new WebSocket connection has to log in."},
-    [SETTING_STATS_FREQUENCY_SECS] = {"stats-frequency-secs", true,
+    [SETTING_STATS_FREQUENCY_SECS] = {"stats-frequency-secs", true, OF_ALL, IN_ALL,
         GUARD_MANAGE, 300, 3600, 300, 3600,
         "The interval at which the counters are recorded for the getstats request."},
-    [SETTING_STATS_RETENTION_YRS] = {"stats-retention-period-yrs", true,
+    [SETTING_STATS_RETENTION_YRS] = {"stats-retention-period-yrs", true, OF_ALL, IN_ALL,
         GUARD_MANAGE, 1, 10, 5, 1,
         "How many years of recorded counters are retained."},
-    [SETTING_USAGE_FREQUENCY_SECS] = {"usage-frequency-secs", true,
+    [SETTING_USAGE_FREQUENCY_SECS] = {"usage-frequency-secs", true, OF_ALL, IN_ALL,
         GUARD_MANAGE, 1800, 86400, 1800, 1800,
         "The interval at which usage is recorded for the getusage request."},
-    [SETTING_USAGE_RETENTION_YRS] = {"usage-retention-period-yrs", true,
+    [SETTING_USAGE_RETENTION_YRS] = {"usage-retention-period-yrs", true, OF_ALL, IN_ALL,
         GUARD_MANAGE, 1, 20, 5, 5,
         "How many years of recorded usage are retained."},
-    [SETTING_MAX_TASKS] = {"max-tasks", false,
+    [SETTING_MAX_TASKS] = {"max-tasks", false, OF_ALL, IN_SESSIONS,
         GUARD_LIMIT, 1, TASKS_MAX, 0, TASKS_DEV,
         "The maximum number of logged-in connections."},
-    [SETTING_MAX_MESSAGES] = {"max-messages", false,
+    [SETTING_MAX_MESSAGES] = {"max-messages", false, OF_ALL, IN_ALL,
         GUARD_LIMIT, 1, MESSAGES_MAX, MESSAGES_MAX, MESSAGES_MAX,
         "The maximum number of messages, including dead letters. A full queue rejects "
         "publishes."},
-    [SETTING_MAX_MESSAGES_MEMORY] = {"max-messages-memory", false, GUARD_LIMIT,
+    [SETTING_MAX_MESSAGES_MEMORY] = {"max-messages-memory", false,
+        OF_ALL, IN_ALL, GUARD_LIMIT,
         MIB, MEMORY_MAX_BYTES, MEMORY_MAX_BYTES, MEMORY_MAX_BYTES,
         "The maximum total size of the messages in bytes, in memory and on disk. A "
         "full queue rejects publishes."},
     [SETTING_MAX_WRITE_QUEUE_BYTES] = {"max-write-queue-bytes", false,
+        OF_ALL, IN_SESSIONS,
         GUARD_LIMIT, 64 * KIB, GIB, 4 * MIB, MIB,
         "The maximum unread output of one client. A client that reads too slowly is "
         "disconnected at this limit."},
     [SETTING_MESSAGE_TIMEOUT_SECS] = {"message-timeout-secs", false,
+        OF_ALL, IN_WEBSOCKETS,
         GUARD_LIMIT, 1, 3600, 30, 30,
         "The time within which a WebSocket message must arrive completely."},
-    [SETTING_LOG_LEVEL] = {"log-level", false,
+    [SETTING_LOG_LEVEL] = {"log-level", false, OF_QUEUES, IN_WEBSOCKETS,
         GUARD_LIMIT, LOG_ERROR, LOG_DEBUG, LOG_INFO, LOG_INFO,
         "The log level that the getcfg request reports. Each node takes its actual "
         "log level from holdfast.conf."},
-    [SETTING_MAX_DELIVERIES] = {"max-deliveries", false,
+    [SETTING_MAX_DELIVERIES] = {"max-deliveries", false, OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, 1000000, 0, 0,
         "The maximum number of deliveries of a message, in any protocol. 0 means no "
         "limit."},
-    [SETTING_ON_EXHAUSTED] = {"on-exhausted", false, GUARD_MANAGE,
+    [SETTING_ON_EXHAUSTED] = {"on-exhausted", false, OF_QUEUES, IN_ALL, GUARD_MANAGE,
         POLICY_DEAD_LETTER, POLICY_DISCARD, POLICY_DEAD_LETTER, POLICY_DEAD_LETTER,
         "Whether a message that has used up its deliveries or retries is "
         "dead-lettered or discarded."},
-    [SETTING_ON_REJECT] = {"on-reject", false, GUARD_MANAGE,
+    [SETTING_ON_REJECT] = {"on-reject", false,
+        OF_QUEUES, IN_WEBSOCKETS | IN(AMQP_RESTRICTED), GUARD_MANAGE,
         POLICY_DEAD_LETTER, POLICY_DISCARD, POLICY_DEAD_LETTER, POLICY_DEAD_LETTER,
         "Whether a message that a consumer rejects is dead-lettered or discarded. "
         "AMQP consumers on a plain address always dead-letter it."},
-    [SETTING_DEAD_LETTER_QUEUE] = {"dead-letter-queue", false,
+    [SETTING_DEAD_LETTER_QUEUE] = {"dead-letter-queue", false, OF_PLAIN_QUEUES, IN_ALL,
         GUARD_TARGET, 0, QUEUE_NUMBER_LIMIT, 0, 0,
         "The queue that receives the dead letters as ordinary messages. Without one, "
         "dead letters stay in their own queue."},
-    [SETTING_RETRY_DELAY_SECS] = {"retry-delay-secs", false,
+    [SETTING_RETRY_DELAY_SECS] = {"retry-delay-secs", false, OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, LIMIT_RETRY_DELAY_SECS, 0, 0,
         "The delay before a failed message is delivered again. It doubles with each "
         "further failure."},
-    [SETTING_RETRY_DELAY_MAX_SECS] = {"retry-delay-max-secs", false,
+    [SETTING_RETRY_DELAY_MAX_SECS] = {"retry-delay-max-secs", false, OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 1, LIMIT_RETRY_DELAY_SECS, 3600, 3600,
         "The longest delay that the doubling of retry-delay-secs can reach."},
-    [SETTING_LEASE_SECS] = {"lease-secs", false,
+    [SETTING_LEASE_SECS] = {"lease-secs", false, OF_QUEUES, IN_LEASES,
         GUARD_MANAGE, 0, LIMIT_LEASE_SECS, 30, 30,
         "The visibility timeout for SQS and SMQ requests that do not specify one."},
-    [SETTING_DELAY_SECS] = {"delay-secs", false,
+    [SETTING_DELAY_SECS] = {"delay-secs", false, OF_ALL, IN_ALL & ~IN(WEBSOCKET),
         GUARD_MANAGE, 0, LIMIT_RETRY_DELAY_SECS, 0, 0,
-        "The delivery delay for publishes from SQS, SMQ and the client libraries that "
-        "do not specify one."},
-    [SETTING_WAIT_SECS] = {"wait-secs", false,
+        "The delivery delay for publishes that do not specify one."},
+    [SETTING_WAIT_SECS] = {"wait-secs", false, OF_QUEUES, IN_LEASES,
         GUARD_MANAGE, 0, LIMIT_WAIT_SECS, 0, 0,
         "The long polling time for SQS and SMQ requests that do not specify one."},
     [SETTING_MAX_MESSAGE_BYTES] = {"max-message-bytes", false,
+        OF_ALL, IN_ALL & ~IN(WEBSOCKET),
         GUARD_MANAGE, 1, MIB, MIB, MIB,
-        "The maximum size of a message from SQS, SMQ or the client libraries, "
-        "including its attributes."},
+        "The maximum size of a message, including its attributes."},
     [SETTING_DEFAULT_DURABILITY] = {"default-durability", false,
+        OF_ALL, IN(EXTENDED) | IN_LEASES,
         GUARD_MANAGE, 0, 2, 2, 2,
         "The durability of a publish that specifies none. 0 is the leader's memory, 1 "
         "is written by a quorum, and 2 is synced to disk by a quorum."},
-    [SETTING_CONTENT_DEDUP] = {"content-dedup", false,
+    [SETTING_CONTENT_DEDUP] = {"content-dedup", false, OF_ALL, IN_ALL,
         GUARD_MANAGE, 0, 1, 0, 0,
         "Whether a message with the same body as one within dedup-window-secs is "
-        "dropped as a duplicate."},
-    [SETTING_DEDUP_WINDOW_SECS] = {"dedup-window-secs", false,
+        "dropped as a duplicate. Messages with a deduplication id or durability 0, and "
+        "copies from a topic, are not compared."},
+    [SETTING_DEDUP_WINDOW_SECS] = {"dedup-window-secs", false, OF_ALL, IN_ALL,
         GUARD_MANAGE, 1, DAY_SECS, 300, 300,
         "How long deduplication ids and disconnected producers are remembered to "
         "detect duplicates."},
-    [SETTING_RETENTION_SECS] = {"retention-secs", false,
+    [SETTING_RETENTION_SECS] = {"retention-secs", false, OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, 20 * YEAR_SECS, 0, 0,
         "The time after publishing at which a message is deleted. 0 means never."},
-    [SETTING_DLQ_RETENTION_SECS] = {"dlq-retention-secs", false,
+    [SETTING_DLQ_RETENTION_SECS] = {"dlq-retention-secs", false, OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 0, 20 * YEAR_SECS, 0, 0,
         "The time after dead-lettering at which a dead letter is deleted. 0 means "
         "never."},
-    [SETTING_KEY_MODE] = {"key-mode", false, GUARD_MANAGE,
+    [SETTING_KEY_MODE] = {"key-mode", false, OF_QUEUES, IN_ALL, GUARD_MANAGE,
         KEY_MODE_NONE, KEY_MODE_FAIR, KEY_MODE_NONE, KEY_MODE_NONE,
         "The effect of message keys. ordered delivers each key's messages one at a "
         "time, limit applies key-limit, and fair serves the least busy key first. The "
         "queue must be empty to change it."},
-    [SETTING_KEY_LIMIT] = {"key-limit", false,
+    [SETTING_KEY_LIMIT] = {"key-limit", false, OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 1, LIMIT_MESSAGES, 1, 1,
         "The maximum number of in-flight messages for each message key, if key-mode "
         "is limit."},
     [SETTING_DELETE_UNUSED_SECS] = {"delete-unused-secs", false,
+        OF_PLAIN_QUEUES, IN_ALL,
         GUARD_DELETE, 0, YEAR_SECS, 0, 0,
         "The queue is deleted after this time without messages or clients. 0 means "
         "never."},
-    [SETTING_ARCHIVE_DAYS] = {"archive-days", false,
+    [SETTING_ARCHIVE_DAYS] = {"archive-days", false, OF_TOPICS, IN_ALL,
         GUARD_DELETE, 1, 365, 7, 7,
         "How many days of messages the topic's archive retains for replay."},
-    [SETTING_ARCHIVE_MAX_BYTES] = {"archive-max-bytes", false,
+    [SETTING_ARCHIVE_MAX_BYTES] = {"archive-max-bytes", false, OF_TOPICS, IN_ALL,
         GUARD_LIMIT, 0, 4096 * GIB, 1024 * GIB, 1024 * GIB,
         "The maximum size of the topic's archive. 0 disables the archive."},
     [SETTING_MAX_REPLAYS_PER_DAY] = {"max-replays-per-day", false,
+        OF_SUBSCRIPTIONS, IN_ALL,
         GUARD_TOPIC, 0, 1000000, 0, 0,
         "The maximum number of replays of the subscription per day. 0 means no limit."},
     [SETTING_MAX_REDRIVES_PER_DAY] = {"max-redrives-per-day", false,
+        OF_SUBSCRIPTIONS, IN_ALL,
         GUARD_TOPIC, 0, 1000000, 0, 0,
         "The maximum number of redrives of the subscription per day. 0 means no "
         "limit."},
     [SETTING_NOTIFICATION_INTERVAL_SECS] = {"notification-interval-secs", false,
+        OF_QUEUES, IN_ALL,
         GUARD_MANAGE, 1, DAY_SECS, 300, 300,
         "The minimum time between two notifications about new dead letters or expired messages."},
-    [SETTING_MAX_RETRIES] = {"max-retries", false,
+    [SETTING_MAX_RETRIES] = {"max-retries", false, OF_QUEUES, IN_WEBSOCKETS | IN(AMQP),
         GUARD_MANAGE, 0, LIMIT_RETRIES, 20, 20,
         "How often WebSocket consumers, and AMQP consumers on a plain address, may ask "
         "to retry a message before it is "
         "dead-lettered. 0 means no limit. It is ignored if max-deliveries is set."},
     [SETTING_CONSUMER_TIMEOUT_SECS] = {"consumer-timeout-secs", false,
+        OF_QUEUES, IN(EXTENDED),
         GUARD_MANAGE, 0, DAY_SECS, 300, 300,
         "A consumer that uses a client library loses its messages after this time "
         "without a heartbeat. 0 means never."},
-    [SETTING_ACK_TIMEOUT_SECS] = {"ack-timeout-secs", false,
+    [SETTING_ACK_TIMEOUT_SECS] = {"ack-timeout-secs", false, OF_QUEUES, IN_SESSIONS,
         GUARD_MANAGE, 0, YEAR_SECS, 0, 0,
         "The maximum time that a message may be in flight to a WebSocket or AMQP "
         "consumer before it is requeued. 0 means no limit."},
-    [SETTING_DISPATCH] = {"dispatch", false, GUARD_MANAGE,
+    [SETTING_DISPATCH] = {"dispatch", false, OF_QUEUES, IN_WEBSOCKETS, GUARD_MANAGE,
         DISPATCH_FIRST_AVAILABLE, DISPATCH_ROUND_ROBIN, DISPATCH_FIRST_AVAILABLE, DISPATCH_FIRST_AVAILABLE,
         "How consumers are selected. first-available fills the longest-connected "
         "consumer first, and round-robin lets the consumers take turns."},
-    [SETTING_DEDUP_SCOPE] = {"dedup-scope", false, GUARD_MANAGE,
+    [SETTING_DEDUP_SCOPE] = {"dedup-scope", false, OF_QUEUES, IN_ALL, GUARD_MANAGE,
         DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_KEY, DEDUP_SCOPE_QUEUE, DEDUP_SCOPE_QUEUE,
         "Whether a message is a duplicate of any message with the same deduplication "
         "id (queue), or only of one that also has the same message key (key)."},
-    [SETTING_EXHAUST_ON] = {"exhaust-on", false, GUARD_MANAGE,
+    [SETTING_EXHAUST_ON] = {"exhaust-on", false, OF_QUEUES, IN_LEASES, GUARD_MANAGE,
         EXHAUST_ON_FAILURE, EXHAUST_ON_DELIVERY, EXHAUST_ON_FAILURE, EXHAUST_ON_FAILURE,
         "Whether a message at max-deliveries leaves the queue when its last lease "
         "ends (failure), or when it would next be delivered (delivery)."},
@@ -199,6 +226,26 @@ setting_info(enum setting_id id)
 {
     assert((unsigned)id < SETTING_COUNT);
     return &table[id];
+}
+
+bool
+setting_exists_for(enum queue_kind kind, enum setting_id id)
+{
+    return (setting_info(id)->kinds >> kind & 1) != 0;
+}
+
+const char *
+setting_protocol_name(enum setting_protocol protocol)
+{
+    static const char *const names[SETTING_PROTOCOLS] = {
+        [SETTING_IN_WEBSOCKET] = "websocket",
+        [SETTING_IN_EXTENDED] = "websocket-extended",
+        [SETTING_IN_SQS] = "sqs",
+        [SETTING_IN_SMQ] = "smq",
+        [SETTING_IN_AMQP] = "amqp",
+        [SETTING_IN_AMQP_RESTRICTED] = "amqp-restricted",
+    };
+    return names[protocol];
 }
 
 /* The hard maximum of a base protocol setting is normally UINT32_MAX, because that many

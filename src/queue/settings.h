@@ -144,10 +144,32 @@ enum setting_guard {
     GUARD_DELETE,
 };
 
+/* The kinds of object that are stored as a struct queue. */
+enum queue_kind {
+    KIND_QUEUE,
+    KIND_TOPIC,
+    KIND_SUBSCRIPTION, /* A dedicated queue, which `subscription create` has created. */
+    KIND_DLQ,          /* A subscription's dead-letter queue, NAME.dlq. */
+};
+
+/* The protocols and protocol modes in which the effect of a setting can differ. */
+enum setting_protocol {
+    SETTING_IN_WEBSOCKET, /* The base protocol. */
+    SETTING_IN_EXTENDED, /* WebSocket in extended mode, which the client libraries use. */
+    SETTING_IN_SQS,      /* SQS, and SNS for a topic. */
+    SETTING_IN_SMQ,
+    SETTING_IN_AMQP,
+    SETTING_IN_AMQP_RESTRICTED, /* The addresses queues/NAME and topics/NAME. */
+    SETTING_PROTOCOLS
+};
+
 /* The name, permission, range, defaults and explanation of a setting. */
 struct setting_info {
     const char *name; /* The name in getcfg and setcfg. */
     bool is_writable; /* True if setcfg may change the setting. */
+    uint8_t kinds;    /* A bit for each enum queue_kind that has the setting. */
+    uint8_t
+        protocols; /* A bit for each enum setting_protocol in which it has an effect. */
     enum setting_guard guard;
     /* min and max are the range for setcfg, or the range of initial values if the
      * setting is read-only. */
@@ -164,6 +186,10 @@ struct setting_info {
 
 /* Returns the static definition of a setting. id must be below SETTING_COUNT. */
 const struct setting_info *setting_info(enum setting_id id);
+/* Returns true if queues of this kind have the setting. */
+bool setting_exists_for(enum queue_kind kind, enum setting_id id);
+/* Returns the static name under which "queue explain" shows a protocol. */
+const char *setting_protocol_name(enum setting_protocol protocol);
 /* Returns the name of a value, such as "ordered" for key-mode. Returns an empty slice
  * for a numeric setting or an unknown value. */
 struct slice setting_value_name(enum setting_id id, uint64_t value);

@@ -255,6 +255,11 @@ put_setting(const struct command *command,
     json_object_begin(w, NULL);
     json_put_string(w, "name", info->name);
     json_put_string(w, "help", info->help);
+    json_array_begin(w, "protocols");
+    for (enum setting_protocol p = 0; p < SETTING_PROTOCOLS; p++)
+        if (info->protocols >> p & 1)
+            json_put_string(w, NULL, setting_protocol_name(p));
+    json_array_end(w);
     json_put_bool(w, "may_set", caller_has(command, needed.permissions, needed.name));
     if (id == SETTING_DEAD_LETTER_QUEUE) {
         json_put_string(w, "value", text);
@@ -294,14 +299,14 @@ handle_queue_inspect(struct command *command)
     put_tasks(command, &r.w, &tasks);
     json_array_begin(&r.w, "settings");
     for (enum setting_id id = 0; id < SETTING_COUNT; id++)
-        if (command_has_setting(kind, id))
+        if (setting_exists_for(kind, id))
             put_setting(command, &r.w, q, id);
     json_array_end(&r.w);
     json_object_end(&r.w);
     command_done(command);
 }
 
-/* Appends a setting's value and, on indented lines, its explanation. */
+/* Appends a setting's value and, on indented lines, its explanation and protocols. */
 static void
 print_setting(struct command *command, const struct queue *q, enum setting_id id)
 {
@@ -318,6 +323,12 @@ print_setting(struct command *command, const struct queue *q, enum setting_id id
         bytes_printf(&command->text, "\n    %.*s", (int)size, help);
         help += size + (help[size] == ' ');
     }
+    unsigned protocols = setting_info(id)->protocols;
+    bool is_all = protocols == (1u << SETTING_PROTOCOLS) - 1;
+    bytes_printf(&command->text, "\n    Protocols:%s", is_all ? " all" : "");
+    for (enum setting_protocol p = 0; !is_all && p < SETTING_PROTOCOLS; p++)
+        if (protocols >> p & 1)
+            bytes_printf(&command->text, " %s", setting_protocol_name(p));
 }
 
 void
@@ -331,7 +342,7 @@ handle_queue_explain(struct command *command)
     json_object_begin(&w, NULL);
     json_array_begin(&w, "settings");
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
-        if (!command_has_setting(command_kind_of(command, q), id))
+        if (!setting_exists_for(command_kind_of(command, q), id))
             continue;
         put_setting(command, &w, q, id);
         print_setting(command, q, id);

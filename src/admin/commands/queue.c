@@ -61,7 +61,7 @@ put_settings(struct json_writer *w,
     enum queue_kind kind = command_kind_of(command, q);
     json_object_begin(w, "settings");
     for (enum setting_id id = 0; id < SETTING_COUNT; id++)
-        if (command_has_setting(kind, id))
+        if (setting_exists_for(kind, id))
             command_put_setting(w, replica_state(command->node->replica), id,
                                 q->settings[id]);
     json_object_end(w);
@@ -184,7 +184,7 @@ command_reply_show(struct command *command,
         char value[COMMAND_SETTING_BYTES];
         command_format_setting(replica_state(command->node->replica), id,
                                q->settings[id], value);
-        if (command_has_setting(kind, id))
+        if (setting_exists_for(kind, id))
             bytes_printf(&command->text, "\n%-28s %s", setting_info(id)->name, value);
     }
     command_describe_metadata(command, q);

@@ -15,38 +15,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define BIT(name) (UINT64_C(1) << SETTING_##name)
-
-#define OF_ARCHIVES     (BIT(ARCHIVE_DAYS) | BIT(ARCHIVE_MAX_BYTES))
-#define OF_DAYS         (BIT(MAX_REPLAYS_PER_DAY) | BIT(MAX_REDRIVES_PER_DAY))
-/* The settings that only plain queues have. On a subscription, they would separate it
- * from its dead letters or its topic. */
-#define OF_PLAIN_QUEUES (BIT(DEAD_LETTER_QUEUE) | BIT(DELETE_UNUSED_SECS))
-#define OF_CONNECTIONS                                                                 \
-    (BIT(MAX_WS_MSG_LEN) | BIT(NO_REPLY_TIMEOUT_SECS) | BIT(MAX_TASKS) |               \
-     BIT(MAX_WRITE_QUEUE_BYTES) | BIT(MESSAGE_TIMEOUT_SECS))
-#define OF_HISTORY                                                                     \
-    (BIT(STATS_FREQUENCY_SECS) | BIT(STATS_RETENTION_YRS) |                            \
-     BIT(USAGE_FREQUENCY_SECS) | BIT(USAGE_RETENTION_YRS))
-#define OF_PUBLISHES                                                                   \
-    (BIT(DELAY_SECS) | BIT(MAX_MESSAGE_BYTES) | BIT(DEFAULT_DURABILITY) |              \
-     BIT(CONTENT_DEDUP) | BIT(DEDUP_WINDOW_SECS))
-/* The limits that a topic passes on to the queues of its JMS subscribers. */
-#define OF_SUBSCRIBERS (BIT(MAX_MESSAGES) | BIT(MAX_MESSAGES_MEMORY))
-
-bool
-command_has_setting(enum queue_kind kind, enum setting_id id)
-{
-    static const uint64_t settings[] = {
-        [KIND_QUEUE] = ~(OF_ARCHIVES | OF_DAYS),
-        [KIND_TOPIC] =
-            OF_ARCHIVES | OF_CONNECTIONS | OF_HISTORY | OF_PUBLISHES | OF_SUBSCRIBERS,
-        [KIND_SUBSCRIPTION] = ~(OF_ARCHIVES | OF_PLAIN_QUEUES),
-        [KIND_DLQ] = ~(OF_ARCHIVES | OF_DAYS | OF_PLAIN_QUEUES),
-    };
-    return (settings[kind] >> id & 1) != 0;
-}
-
 void
 command_format_setting(const struct state *s,
                        enum setting_id id,
@@ -188,7 +156,7 @@ command_read_settings(struct command *command,
             command_fail(command, EXIT_USAGE,
                          "there is no setting '%.*s': '%s show' lists the settings",
                          (int)size, word, command->argv[0]);
-        else if (!command_has_setting(kind, id))
+        else if (!setting_exists_for(kind, id))
             command_fail(command, EXIT_USAGE, "the setting %s does not apply to a %s",
                          setting_info(id)->name, command_kind_name(kind));
         else if (has_setting(&set, id))

@@ -5,8 +5,6 @@
 
 #include "admin/args.h"
 
-/* Returns true if the setting applies to that kind of object. */
-bool command_has_setting(enum queue_kind kind, enum setting_id id);
 /* The permissions needed to change a setting. The caller must have one of `permissions`
  * on the queue or topic `name`. */
 struct setting_permission {
