@@ -17,6 +17,8 @@ static const struct address_form {
     {"queues/", NODE_QUEUE, 0},
     {"topics/", NODE_TOPIC, 0},
     {"/queues/", NODE_QUEUE, LINK_OPTIONS_ALL}, /* RabbitMQ's clients send this form. */
+    {"queue://", NODE_QUEUE, LINK_OPTIONS_ALL}, /* ActiveMQ's clients send these two. */
+    {"topic://", NODE_TOPIC, LINK_OPTIONS_ALL},
     {"", NODE_CHOSEN_BY_CLIENT, LINK_OPTIONS_ALL},
 };
 
@@ -44,8 +46,9 @@ amqp_address_parse(struct slice text,
     *ret_address =
         (struct amqp_address){.options = form->options, .is_topic = is_topic};
     if (text.size == skipped || (is_plain && contains(text, '/')))
-        return AMQP_ERROR_OF("not-found", "The address must be NAME, /queues/NAME, "
-                                          "queues/NAME or topics/NAME.");
+        return AMQP_ERROR_OF("not-found",
+                             "The address must be NAME, /queues/NAME, "
+                             "queue://NAME, topic://NAME, queues/NAME or topics/NAME.");
     struct slice name = slice_of(text.data + skipped, text.size - skipped);
     if (name.size > (is_topic ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES) ||
         contains(name, '\0') || name_is_topic(name))
