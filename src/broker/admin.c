@@ -183,8 +183,13 @@ add_message(struct broker *b, struct client *c, struct request *r)
 {
     struct publish_fields *fields = &r->admin->publish;
     unsigned code = r->code;
-    if (code == 0)
-        code = fields->body == NULL ? FAILURE_NO_BODY : publish_check(b, c, fields);
+    if (code == 0 && fields->body == NULL)
+        code = FAILURE_NO_BODY;
+    if (code == 0) {
+        publish_apply_defaults(b, c->lq->queue, fields);
+        code = publish_check(b, c, fields);
+        publish_explain(b, c->lq, fields, code, &r->reply.late);
+    }
     if (code != 0) {
         rejections_add(b, c->lq->queue, code, 1);
         refuse(b, c, r, code);

@@ -9,43 +9,14 @@
 #include "queue/dedup.h"
 #include "queue/tenant.h"
 
-/* Fills in the fields that the request left to the queue's settings. */
-static void
-apply_defaults(const struct queue *q, struct api_send *send)
-{
-    struct message_fields *f = &send->publish.fields;
-    send->publish.uses_default_durability = true;
-    send->publish.uses_default_delay = !send->has_delay;
-    publish_apply_defaults(q, &send->publish);
-    f->priority =
-        send->priority != 0 ? send->priority : message_fields_default().priority;
-    f->attributes_size = send->attributes_size;
-    f->attributes_kind = send->attributes_size > 0 ? send->attributes_kind : 0;
-    if (f->durability == 0)
-        /* Durability-0 messages are not deduplicated. They are not in the log, so a new
-         * leader would not know their deduplication ids. */
-        send->dedup_size = 0;
-}
-
 /* Validates one message, regardless of the queue's capacity. Returns 0 or an error
  * code. */
 static unsigned
 check(const struct queue *q, const struct api_send *send)
 {
-    bool is_long = send->publish.counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES];
     if (send->is_body_dedup && q->settings[SETTING_CONTENT_DEDUP] == 0)
         return FAILURE_NO_DEDUP;
-    return is_long ? FAILURE_BODY_SIZE : 0;
-}
-
-/* Returns the deduplication entry of the original message if `send` is a duplicate, or NULL. */
-static const struct dedup *
-find_first(const struct broker *b, const struct queue *q, const struct api_send *send)
-{
-    return send->dedup_size == 0
-               ? NULL
-               : publish_find_original(b, q, &send->publish,
-                                       slice_of(send->dedup, send->dedup_size));
+    return publish_check_size(q, &send->publish);
 }
 
 /* Charges the request's messages, except duplicates, to the rate quotas of its tenant. Returns
@@ -59,14 +30,14 @@ admit_rate(struct broker *b, struct queue *q, struct api_request *request)
     unsigned messages = 0;
     uint64_t size_bytes = 0;
     for (unsigned i = 0; i < request->entries; i++) {
-        if (find_first(b, q, &request->send[i]) != NULL)
+        if (publish_find_original(b, q, &request->send[i].publish) != NULL)
             continue;
         messages++;
         size_bytes += request->send[i].publish.body->size;
     }
     struct tenant *tenant = tenant_of_key(b->state, request->key, q);
     unsigned code =
-        messages == 0 ? 0 : publish_rate_admit(b, tenant, messages, size_bytes);
+        messages == 0 ? 0 : publish_rate_admit(b, tenant, messages, size_bytes, false);
     if (code == 0)
         return true;
     rejections_add(b, q, code, messages);
@@ -86,9 +57,8 @@ send_one(struct broker *b,
          unsigned i)
 {
     struct api_send *send = &request->send[i];
-    struct slice id = slice_of(send->dedup, send->dedup_size);
     uint64_t delay_ms = (uint64_t)1000 * send->publish.fields.delay_secs;
-    const struct dedup *first = find_first(b, lq->queue, send);
+    const struct dedup *first = publish_find_original(b, lq->queue, &send->publish);
     uint64_t required_batch = BATCH_NONE;
     if (first != NULL) {
         request->results[i].id = first->id;
@@ -96,13 +66,12 @@ send_one(struct broker *b,
         required_batch = batch_barrier(b);
     } else {
         struct tenant *tenant = tenant_of_key(b->state, request->key, lq->queue);
-        unsigned code =
-            publish_check_capacity(b, lq, tenant, &send->publish, id.size > 0);
+        unsigned code = publish_check_capacity(b, lq, tenant, &send->publish);
         request->results[i].code = (uint16_t)code;
         if (code != 0)
             return BATCH_NONE;
         request->results[i].id =
-            publish_message(b, lq, tenant, &send->publish, id, &required_batch);
+            publish_message(b, lq, tenant, &send->publish, &required_batch);
         request->results[i].until_ms = b->clock.time_ms + delay_ms;
     }
     if (lq->queue->topic == NULL)
@@ -118,7 +87,7 @@ api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
     bool is_atomic = (request->flags & API_IS_ATOMIC) != 0;
     uint64_t size_bytes = 0;
     for (unsigned i = 0; i < request->entries; i++)
-        apply_defaults(q, &request->send[i]);
+        publish_apply_defaults(b, q, &request->send[i].publish);
     if (!admit_rate(b, lq->queue, request))
         return;
     for (unsigned i = 0; i < request->entries; i++) {

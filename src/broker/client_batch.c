@@ -43,6 +43,8 @@ handle_publishes(struct broker *b, struct client *c, struct request *r)
         else
             rejections_add(b, c->lq->queue, result.code, 1);
         entry->id = result.id;
+        if (result.code != 0)
+            publish_explain(b, c->lq, &batch->publishes[i], result.code, &entry->late);
         set_result(b, entry, result.code);
         required_batch = max_u64(required_batch, result.required_batch);
     }

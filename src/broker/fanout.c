@@ -256,6 +256,24 @@ fanout_check(const struct broker *b,
     return 0;
 }
 
+/* A subscription that is behind counts only if it has no filter, because its filter is evaluated later. */
+uint64_t
+fanout_retention_secs(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct topic *t = lq->queue->topic;
+    uint64_t shortest_secs = 0;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        if (t->filter_slots[i] != TOPIC_UNFILTERED &&
+            !subscription_is_selected(t, i, lq->matches))
+            continue;
+        const struct queue *q = subscription_destination(b->state, t->subscriptions[i]);
+        uint64_t secs = q == NULL ? 0 : q->settings[SETTING_RETENTION_SECS];
+        if (secs != 0 && (shortest_secs == 0 || secs < shortest_secs))
+            shortest_secs = secs;
+    }
+    return shortest_secs;
+}
+
 /* A subscription falls behind at most once per request, with one SUBSCRIPTION_SEEK record. */
 uint64_t
 fanout_max_bytes(const struct queue *topic, unsigned count)

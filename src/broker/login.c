@@ -104,7 +104,7 @@ check_session(struct broker *b, struct client *c, const struct login_fields *log
 
 /* Returns the lowest error code that applies to the login, or 0. */
 static unsigned
-check(struct broker *b, struct client *c, const struct request *r)
+check(struct broker *b, struct client *c, struct request *r)
 {
     const struct login_fields *login = r->login;
     if (c->role == ROLE_ADMIN && c->type == QUEUE_COPY)
@@ -131,8 +131,11 @@ check(struct broker *b, struct client *c, const struct request *r)
     }
     if (c->role == ROLE_PUBLISHER && login->has_producer)
         return producer_check_login(b, c, login);
-    if (c->role == ROLE_PUBLISHER && login->publish.body != NULL)
+    if (c->role == ROLE_PUBLISHER && login->publish.body != NULL) {
+        publish_apply_defaults(b, c->lq->queue, &r->login->publish);
         code = publish_check(b, c, &login->publish);
+        publish_explain(b, c->lq, &login->publish, code, &r->reply.late);
+    }
     if (code != 0)
         rejections_add(b, c->lq->queue, code, 1);
     return code;
@@ -238,7 +241,6 @@ broker_verified(struct broker *b, uint64_t conn, bool is_valid)
         client_free(b, c);
         return;
     }
-    publish_apply_defaults(c->lq->queue, &r->login->publish);
     unsigned code = check(b, c, r);
     if (code != 0)
         refuse(b, c, r, code);

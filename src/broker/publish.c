@@ -8,6 +8,7 @@
  * early enough that no reply has to wait for the NOOP. */
 #include "broker/publish.h"
 
+#include "broker/content_dedup.h"
 #include "broker/copy.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
@@ -56,28 +57,24 @@ key_of(const struct publish_fields *publish)
                     f->key_size);
 }
 
-const struct dedup *
-publish_find_original(const struct broker *b,
-                      const struct queue *q,
-                      const struct publish_fields *publish,
-                      struct slice dedup)
-{
-    uint8_t buffer[DEDUP_SCOPED_BYTES];
-    uint64_t now_ms = b->clock.time_ms;
-    return dedup_find(q, dedup_scoped_id(q, dedup, key_of(publish), now_ms, buffer),
-                      now_ms);
-}
-
-/* Returns the deduplication entry of the original message if this publish is a
- * duplicate, or NULL. */
 static const struct dedup *
-find_first(const struct broker *b,
+find_dedup(const struct broker *b,
            const struct queue *q,
            const struct publish_fields *publish)
 {
-    return publish->dedup_size == 0
-               ? NULL
-               : publish_find_original(b, q, publish, publish_dedup(publish));
+    uint8_t buffer[DEDUP_SCOPED_BYTES];
+    uint64_t now_ms = b->clock.time_ms;
+    return dedup_find(
+        q, dedup_scoped_id(q, publish_dedup(publish), key_of(publish), now_ms, buffer),
+        now_ms);
+}
+
+const struct dedup *
+publish_find_original(const struct broker *b,
+                      const struct queue *q,
+                      const struct publish_fields *publish)
+{
+    return publish->dedup_size == 0 ? NULL : find_dedup(b, q, publish);
 }
 
 bool
@@ -89,14 +86,10 @@ publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes)
     return total_bytes <= BATCH_GROUP_MAX_BYTES;
 }
 
-void
-publish_apply_defaults(const struct queue *q, struct publish_fields *publish)
+static void
+apply_default_durability(const struct queue *q, struct publish_fields *publish)
 {
     struct message_fields *f = &publish->fields;
-    if (publish->uses_default_delay)
-        f->delay_secs = (uint32_t)q->settings[SETTING_DELAY_SECS];
-    if (!publish->uses_default_durability)
-        return;
     f->durability = (uint8_t)q->settings[SETTING_DEFAULT_DURABILITY];
     if (f->durability == 0 && q->topic != NULL) {
         f->durability = 1; /* Topic messages are always logged. */
@@ -108,10 +101,61 @@ publish_apply_defaults(const struct queue *q, struct publish_fields *publish)
     }
 }
 
-struct memory_charge
-publish_charge(const struct publish_fields *publish, bool has_dedup)
+void
+publish_apply_defaults(struct broker *b,
+                       const struct queue *q,
+                       struct publish_fields *publish)
 {
-    uint64_t dedup_bytes = has_dedup ? DEDUP_COST_BYTES : 0;
+    if (publish->uses_default_delay)
+        publish->fields.delay_secs = (uint32_t)q->settings[SETTING_DELAY_SECS];
+    if (publish->uses_default_durability)
+        apply_default_durability(q, publish);
+    if (q->settings[SETTING_CONTENT_DEDUP] != 0)
+        content_dedup_set_id(b, publish);
+}
+
+unsigned
+publish_check_size(const struct queue *q, const struct publish_fields *publish)
+{
+    return publish->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES]
+               ? FAILURE_BODY_SIZE
+               : 0;
+}
+
+/* Returns 0 if the message's delay ends before the message expires. Otherwise returns an error code
+ * and stores its values in *ret_late. For a topic, fanout_check() must just have run. */
+static unsigned
+check_delay(const struct broker *b,
+            const struct leader_queue *lq,
+            const struct message_fields *f,
+            struct late_delay *ret_late)
+{
+    const struct queue *q = lq->queue;
+    ret_late->delay_ms = message_fields_ready_ms(f) - f->received_ms;
+    ret_late->lifetime_ms =
+        1000 * (q->topic != NULL ? fanout_retention_secs(b, lq)
+                                 : q->settings[SETTING_RETENTION_SECS]);
+    if (ret_late->lifetime_ms != 0 && ret_late->delay_ms >= ret_late->lifetime_ms)
+        return FAILURE_DELAY_RETENTION;
+    ret_late->lifetime_ms = f->ttl_ms;
+    return f->ttl_ms != 0 && ret_late->delay_ms >= f->ttl_ms ? FAILURE_DELAY_TTL : 0;
+}
+
+void
+publish_explain(const struct broker *b,
+                const struct leader_queue *lq,
+                const struct publish_fields *publish,
+                unsigned code,
+                struct late_delay *ret_late)
+{
+    if (failure_is_late_delay(code))
+        (void)check_delay(b, lq, &publish->fields, ret_late);
+}
+
+struct memory_charge
+publish_charge(const struct publish_fields *publish)
+{
+    uint64_t dedup_bytes = publish->dedup_size > 0 ? DEDUP_COST_BYTES : 0;
     uint64_t bytes = publish->body->size + dedup_bytes +
                      (publish->producer.seq != 0 ? PRODUCER_PUBLISH_COST_BYTES : 0);
     return (struct memory_charge){
@@ -145,8 +189,7 @@ unsigned
 publish_check_capacity(const struct broker *b,
                        const struct leader_queue *lq,
                        struct tenant *tenant,
-                       const struct publish_fields *publish,
-                       bool has_dedup)
+                       const struct publish_fields *publish)
 {
     const struct queue *q = lq->queue;
     if (!publish_fits_entry(q, 1, publish->body->size))
@@ -168,9 +211,15 @@ publish_check_capacity(const struct broker *b,
         return code;
     if (memory_queue_used_bytes(q) + added_bytes > memory_queue_max_bytes(b, q))
         return FAILURE_QUEUE_MEMORY;
-    struct memory_charge charge = publish_charge(publish, has_dedup);
-    return q->topic != NULL ? fanout_check(b, lq, tenant, publish, charge)
+    struct memory_charge charge = publish_charge(publish);
+    code = q->topic != NULL ? fanout_check(b, lq, tenant, publish, charge)
                             : memory_admit(b, tenant, charge);
+    const struct message_fields *f = &publish->fields;
+    if ((f->delay_secs == 0 && f->delay_rest_ms == 0) || code != 0 ||
+        publish->allows_late_delay)
+        return code;
+    struct late_delay late;
+    return check_delay(b, lq, f, &late);
 }
 
 unsigned
@@ -180,17 +229,17 @@ publish_check(const struct broker *b,
 {
     assert(publish->body != NULL);
     const struct queue *q = c->lq->queue;
-    if (c->type != QUEUE_COPY && find_first(b, q, publish) != NULL)
+    if (c->type != QUEUE_COPY && publish_find_original(b, q, publish) != NULL)
         return 0; /* A duplicate needs no capacity. */
-    unsigned code = publish_rate_admit(b, c->tenant, 1, publish->body->size);
+    unsigned code =
+        publish_rate_admit(b, c->tenant, 1, publish->body->size, publish->may_overdraw);
+    if (code == 0)
+        code = publish_check_size(q, publish);
     if (code != 0)
         return code;
-    if (publish->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES])
-        return FAILURE_BODY_SIZE;
     if (c->type == QUEUE_COPY)
         return b->memory.has_pressure ? FAILURE_NO_MEMORY : 0;
-    return publish_check_capacity(b, c->lq, c->tenant, publish,
-                                  publish->dedup_size > 0);
+    return publish_check_capacity(b, c->lq, c->tenant, publish);
 }
 
 static struct slice
@@ -223,13 +272,10 @@ publish_message(struct broker *b,
                 struct leader_queue *lq,
                 const struct tenant *tenant,
                 struct publish_fields *publish,
-                struct slice dedup,
                 uint64_t *ret_required_batch)
 {
     struct queue *q = lq->queue;
     struct blob *body = publish->body;
-    struct labels labels = publish_labels(publish);
-    publish->body = NULL;
     const struct message_fields *f = &publish->fields;
     uint32_t body_size = body->size - f->key_size - f->attributes_size;
     struct record_publish record = {
@@ -245,20 +291,22 @@ publish_message(struct broker *b,
         &record, f->attributes_kind,
         slice_of(body->data + body_size + f->key_size, f->attributes_size));
     uint8_t scoped[DEDUP_SCOPED_BYTES];
-    if (dedup.size > 0)
-        record.dedup =
-            dedup_scoped_id(q, dedup, slice_of(body->data + body_size, f->key_size),
-                            b->clock.time_ms, scoped);
+    if (publish->dedup_size > 0)
+        record.dedup = dedup_scoped_id(q, publish_dedup(publish), record.key,
+                                       b->clock.time_ms, scoped);
     if (publish->producer.seq != 0)
         record.producer = publish->producer;
     q->totals.received++;
     q->totals.received_bytes += body_size;
     if (q->topic != NULL) {
+        struct labels labels = publish_labels(publish);
+        publish->body = NULL;
         fanout_publish(b, lq, publish, body, &record, &labels);
         blob_put(body);
         *ret_required_batch = batch_open_number(b);
         return record.id;
     }
+    publish->body = NULL;
     struct message *m;
     if (f->durability > 0) {
         batch_begin(b, f->durability == 2);
@@ -301,12 +349,11 @@ reject(struct broker *b, const struct client *c, unsigned code)
 static struct publish_result
 store(struct broker *b, struct client *c, struct publish_fields *publish)
 {
-    const struct dedup *first = find_first(b, c->lq->queue, publish);
+    const struct dedup *first = publish_find_original(b, c->lq->queue, publish);
     if (first != NULL)
         return duplicate_of(b, &first->id);
     struct publish_result result = {.is_stored = true};
-    result.id = publish_message(b, c->lq, c->tenant, publish, publish_dedup(publish),
-                                &result.required_batch);
+    result.id = publish_message(b, c->lq, c->tenant, publish, &result.required_batch);
     return result;
 }
 
@@ -361,7 +408,8 @@ admit_sequence(struct broker *b,
         *ret_result = duplicate_of(b, &id);
         return false;
     }
-    if (outcome == PRODUCER_NEW || find_first(b, c->lq->queue, publish) != NULL) {
+    if (outcome == PRODUCER_NEW ||
+        publish_find_original(b, c->lq->queue, publish) != NULL) {
         producer_complete_sequence(b, c, &publish->producer);
         return true;
     }
@@ -380,7 +428,7 @@ admit(struct broker *b,
       struct publish_fields *publish,
       struct publish_result *ret_result)
 {
-    publish_apply_defaults(c->lq->queue, publish);
+    publish_apply_defaults(b, c->lq->queue, publish);
     if (publish->producer.seq != 0 && !admit_sequence(b, c, publish, ret_result))
         return false;
     unsigned code = publish_check(b, c, publish);
@@ -396,12 +444,26 @@ publish_one(struct broker *b, struct client *c, struct publish_fields *publish)
     return admit(b, c, publish, &result) ? store(b, c, publish) : result;
 }
 
+/* Publishes an admitted message with may_overdraw, and replies with the time that its sender must wait. */
+static void
+accept_and_pace(struct broker *b, struct client *c, struct request *r)
+{
+    struct publish_result result = store(b, c, &r->publish);
+    r->reply.number = publish_rate_wait_ms(b, c->tenant);
+    reply_ok(b, c, r, REPLY_STATUS, result.required_batch);
+    publish_dispatch(b, c->lq);
+}
+
 void
 publish_handle(struct broker *b, struct client *c, struct request *r)
 {
     struct publish_result result;
-    if (admit(b, c, &r->publish, &result))
-        publish_accept(b, c, r, &r->publish);
-    else
+    if (!admit(b, c, &r->publish, &result)) {
+        publish_explain(b, c->lq, &r->publish, result.code, &r->reply.late);
         reply_and_dispatch(b, c, r, result);
+    } else if (r->publish.may_overdraw) {
+        accept_and_pace(b, c, r);
+    } else {
+        publish_accept(b, c, r, &r->publish);
+    }
 }

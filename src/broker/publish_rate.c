@@ -4,7 +4,13 @@
 
 #include "broker/internal.h"
 
-#define MS_A_SECOND 1000
+#define MS_A_SECOND        1000
+/* The limits of an overdraft. They cover the credit that several links may hold when a bucket runs
+ * empty. */
+#define OVERDRAFT_MESSAGES (16 * LIMIT_AMQP_CREDIT)
+#define OVERDRAFT_BYTES    (256u << 20)
+/* A waiting sender notices a raised quota after this time at the latest. */
+#define WAIT_MAX_MS        60000
 
 _Static_assert(QUOTA_MAX <= UINT64_MAX / 2 / MS_A_SECOND,
                "a bucket's capacity plus one request fits in 64 bits");
@@ -24,6 +30,37 @@ has_token(struct tenant_rate *rate, uint64_t limit, uint64_t now_ms)
     return limit == QUOTA_UNLIMITED || rate->spent + MS_A_SECOND <= limit * MS_A_SECOND;
 }
 
+/* Refills the bucket, and returns true if it contains a token or is overdrawn by less than
+ * `overdraft` tokens. A quota of 0 allows no overdraft, because it would never be repaid. */
+static bool
+admits(struct tenant_rate *rate, uint64_t limit, uint64_t now_ms, uint64_t overdraft)
+{
+    return has_token(rate, limit, now_ms) ||
+           (limit > 0 &&
+            rate->spent + MS_A_SECOND <= (limit + overdraft) * MS_A_SECOND);
+}
+
+static uint64_t
+wait_ms(struct tenant_rate *rate, uint64_t limit, uint64_t now_ms)
+{
+    if (has_token(rate, limit, now_ms) || limit == 0)
+        return 0;
+    uint64_t missing = rate->spent + MS_A_SECOND - limit * MS_A_SECOND;
+    return min_u64((missing + limit - 1) / limit, WAIT_MAX_MS);
+}
+
+uint64_t
+publish_rate_wait_ms(const struct broker *b, struct tenant *t)
+{
+    uint64_t now_ms = b->clock.mono_ms;
+    if (!quotas_limit_rate(&t->quotas))
+        return 0;
+    return max_u64(
+        wait_ms(&t->message_rate, quota_limit(&t->quotas, QUOTA_PUBLISH_RATE), now_ms),
+        wait_ms(&t->byte_rate, quota_limit(&t->quotas, QUOTA_PUBLISH_BYTES_RATE),
+                now_ms));
+}
+
 static void
 spend(struct tenant_rate *rate, uint64_t tokens)
 {
@@ -36,14 +73,15 @@ unsigned
 publish_rate_charge(const struct broker *b,
                     struct tenant *t,
                     unsigned messages,
-                    uint64_t size_bytes)
+                    uint64_t size_bytes,
+                    bool may_overdraw)
 {
     uint64_t now_ms = b->clock.mono_ms;
-    if (!has_token(&t->message_rate, quota_limit(&t->quotas, QUOTA_PUBLISH_RATE),
-                   now_ms))
+    if (!admits(&t->message_rate, quota_limit(&t->quotas, QUOTA_PUBLISH_RATE), now_ms,
+                may_overdraw ? OVERDRAFT_MESSAGES : 0))
         return quota_reject(t, QUOTA_PUBLISH_RATE, messages);
-    if (!has_token(&t->byte_rate, quota_limit(&t->quotas, QUOTA_PUBLISH_BYTES_RATE),
-                   now_ms))
+    if (!admits(&t->byte_rate, quota_limit(&t->quotas, QUOTA_PUBLISH_BYTES_RATE),
+                now_ms, may_overdraw ? OVERDRAFT_BYTES : 0))
         return quota_reject(t, QUOTA_PUBLISH_BYTES_RATE, messages);
     spend(&t->message_rate, messages);
     spend(&t->byte_rate, size_bytes);

@@ -235,7 +235,30 @@ apply_defaults(const struct commit *x,
         if (f->durability == 0)
             f->durability = 1;
     }
-    publish_apply_defaults(q, publish);
+    publish_apply_defaults(x->b, q, publish);
+}
+
+/* Applies the settings of the targets to the sends. Returns 0, or an error code if the ids that
+ * content-dedup has added make the transaction too large. */
+static unsigned
+complete_sends(const struct commit *x)
+{
+    bool has_grown = false;
+    for (uint32_t i = 0; i < x->t->send_count; i++) {
+        struct publish_fields *publish = &x->t->sends[i].publish;
+        uint8_t dedup_size = publish->dedup_size;
+        apply_defaults(x, queue_of(x, i)->queue, publish);
+        has_grown = has_grown || publish->dedup_size > dedup_size;
+    }
+    return has_grown && !is_small_enough(x) ? FAILURE_TRANSACTION_SIZE : 0;
+}
+
+/* A real transaction never overdraws a rate quota, because its client learns that the commit failed. */
+static bool
+may_overdraw(const struct transaction *t)
+{
+    return t->is_plain_publish && t->send_count == 1 &&
+           t->sends[0].publish.may_overdraw;
 }
 
 /* If send i repeats a message that its queue or topic has already stored, sets the send's id to
@@ -244,17 +267,13 @@ static bool
 resolve_duplicate(const struct commit *x, uint32_t i)
 {
     struct transaction_send *send = &x->t->sends[i];
-    const struct publish_fields *publish = &send->publish;
     const struct dedup *original =
-        publish->dedup_size == 0
-            ? NULL
-            : publish_find_original(x->b, queue_of(x, i)->queue, publish,
-                                    publish_dedup(publish));
+        publish_find_original(x->b, queue_of(x, i)->queue, &send->publish);
     send->id = original != NULL ? original->id : (struct uuid){{0}};
     return original != NULL;
 }
 
-/* Completes the fields of the sends, resolves the duplicates, and charges the other sends to the
+/* Resolves the duplicates, and charges the other sends to the
  * tenant's rate quotas. Returns 0 or an error code. */
 static unsigned
 admit_rate(struct commit *x)
@@ -264,7 +283,6 @@ admit_rate(struct commit *x)
     uint64_t size_bytes = 0;
     for (uint32_t i = 0; i < x->t->send_count; i++) {
         struct publish_fields *publish = &x->t->sends[i].publish;
-        apply_defaults(x, queue_of(x, i)->queue, publish);
         queue_of(x, i)->used_ms = x->b->clock.time_ms;
         x->is_sync = x->is_sync || publish->fields.durability == 2;
         if (resolve_duplicate(x, i))
@@ -273,8 +291,9 @@ admit_rate(struct commit *x)
         messages++;
         size_bytes += publish->body->size;
     }
-    unsigned code =
-        messages == 0 ? 0 : publish_rate_admit(x->b, x->tenant, messages, size_bytes);
+    unsigned code = messages == 0 ? 0
+                                  : publish_rate_admit(x->b, x->tenant, messages,
+                                                       size_bytes, may_overdraw(x->t));
     return code == 0 ? 0 : fail_send(x, last, code);
 }
 
@@ -295,7 +314,7 @@ admit_send(struct broker *b,
 {
     const struct topic *t = lq->queue->topic;
     uint64_t cost_bytes = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
-    struct memory_charge charge = publish_charge(publish, publish->dedup_size > 0);
+    struct memory_charge charge = publish_charge(publish);
     if (t != NULL)
         charge = fanout_charge(b, lq, publish, charge);
     b->memory.pending.resident_bytes += charge.resident_bytes;
@@ -340,10 +359,10 @@ check_capacity(const struct commit *x)
         struct leader_queue *lq = queue_of(x, i);
         if (!uuid_is_zero(&x->t->sends[i].id))
             continue; /* A duplicate needs no capacity. */
-        code = publish->counted_bytes > lq->queue->settings[SETTING_MAX_MESSAGE_BYTES]
-                   ? FAILURE_BODY_SIZE
-                   : publish_check_capacity(x->b, lq, x->tenant, publish,
-                                            publish->dedup_size > 0);
+        code = publish_check_size(lq->queue, publish);
+        if (code == 0)
+            code = publish_check_capacity(x->b, lq, x->tenant, publish);
+        publish_explain(x->b, lq, publish, code, &x->r->reply.late);
         if (code == 0)
             admit_send(x->b, lq, publish);
         else
@@ -369,6 +388,8 @@ check(struct commit *x)
     if (code == 0)
         code = create_targets(x);
     if (code == 0)
+        code = complete_sends(x);
+    if (code == 0)
         code = admit_rate(x);
     return code == 0 ? check_capacity(x) : code;
 }
@@ -382,7 +403,7 @@ apply(const struct commit *x)
         struct transaction_send *send = &t->sends[i];
         if (uuid_is_zero(&send->id) && !resolve_duplicate(x, i))
             send->id = publish_message(x->b, queue_of(x, i), x->tenant, &send->publish,
-                                       publish_dedup(&send->publish), &required_batch);
+                                       &required_batch);
     }
     for (uint32_t i = 0; i < t->settlement_count; i++) {
         const struct settle_fields *settle = &t->settlements[i].settle;
@@ -438,6 +459,8 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
     batch_tie(b, code == 0 && x.is_sync);
     if (code == 0)
         apply(&x);
+    if (code == 0 && may_overdraw(t))
+        r->reply.number = publish_rate_wait_ms(b, x.tenant);
     uint64_t batch = batch_barrier(b);
     if (code == 0)
         reply_ok(b, c, r, REPLY_STATUS, batch);

@@ -10,6 +10,9 @@
  *    requests. Every other reply enlarges the window by a fraction of its request's size. The
  *    rejections after a pause are therefore a fraction of the successful requests.
  *
+ * A publish that has overdrawn a quota instead of being rejected has the same effects. Its pause lasts
+ * until the overdraft is repaid, up to PAUSE_MAX_MS.
+ *
  * If a tenant has a rate quota, its connections start with the reduced window, so that a client
  * gains nothing by reconnecting. Output is never delayed. */
 #include "net/conn_steps.h"
@@ -32,36 +35,30 @@
  * a flooder alternates between large bursts and long pauses, and the bursts delay other tenants. */
 #define GROWTH_DIVISOR     8
 
-static bool
-is_rate_error(unsigned code)
-{
-    return code == FAILURE_QUOTA_PUBLISH_RATE ||
-           code == FAILURE_QUOTA_PUBLISH_BYTES_RATE || code == FAILURE_FILTER_RATE ||
-           code == FAILURE_CHANGE_RATE;
-}
-
 /* Returns how many publishes of a completed request were rejected because of a rate
  * quota. */
 static uint32_t
 count_rate_errors(const struct request *r)
 {
     if (r->rpc.kind != RPC_BATCH)
-        return is_rate_error(r->reply.code);
+        return failure_is_rate(r->reply.code);
     uint32_t count = 0;
     for (uint32_t i = 0; i < r->batch->count; i++)
-        count += is_rate_error(client_batch_code(r, i));
+        count += failure_is_rate(client_batch_code(r, i));
     return count;
 }
 
 static void
-pause_input(struct conn *c, uint64_t rejections, size_t request_bytes)
+pause_input(struct conn *c, uint64_t rejections, size_t request_bytes, uint64_t wait_ms)
 {
     struct budget_tenant *t = c->tenant;
     uint64_t now_ms = worker_now_ms(c->worker);
     uint64_t added_ms = rejections * PAUSE_EACH_MS + request_bytes / PAUSE_BYTES_PER_MS;
     t->throttled_until_ms = min_u64(max_u64(t->throttled_until_ms, now_ms) + added_ms,
                                     now_ms + PAUSE_MAX_MS);
-    c->throttled_until_ms = max_u64(t->throttled_until_ms, now_ms + PAUSE_MIN_MS);
+    c->throttled_until_ms =
+        max_u64(t->throttled_until_ms,
+                now_ms + min_u64(max_u64(wait_ms, PAUSE_MIN_MS), PAUSE_MAX_MS));
     conn_reduce_window(c);
     conn_set_deadline(c);
 }
@@ -80,6 +77,7 @@ void
 conn_reduce_window(struct conn *c)
 {
     c->window_bytes = WINDOW_MIN_BYTES;
+    c->stream.has_rate_limit = true;
 }
 
 void
@@ -89,14 +87,16 @@ conn_throttle_on_reply(struct conn *c, const struct rpc_msg *rpc)
         /* An HTTP connection has one pending request at most, so its window has no effect. */
         const struct api_request *request =
             CONTAINER_OF(rpc, const struct api_request, rpc);
-        if (is_rate_error(request->code))
-            pause_input(c, 1, sent_bytes(request));
+        if (failure_is_rate(request->code))
+            pause_input(c, 1, sent_bytes(request), 0);
         return;
     }
     const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
     uint32_t rejections = count_rate_errors(r);
     if (rejections > 0)
-        pause_input(c, rejections, r->charged_bytes);
+        pause_input(c, rejections, r->charged_bytes, 0);
+    else if (request_rate_wait_ms(r) > 0)
+        pause_input(c, 0, 0, request_rate_wait_ms(r));
     else
         c->window_bytes = min_u64(c->window_bytes + r->charged_bytes / GROWTH_DIVISOR,
                                   LIMIT_PENDING_BYTES);

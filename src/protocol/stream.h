@@ -98,6 +98,8 @@ struct stream {
     bool is_revoked;
     /* If true, the protocol accepts no input until its current work is done. */
     bool is_busy;
+    /* Set by src/net if the client has a rate quota or has exceeded a rate limit. */
+    bool has_rate_limit;
     /* If true, further input is ignored, because a pending reply will end the
      * connection. */
     bool is_input_closed;

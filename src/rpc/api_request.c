@@ -62,10 +62,19 @@ api_request_new(enum api_operation verb,
     if (verb != API_SEND)
         return api_request;
     api_request->send = mem_try_calloc(entries, sizeof *api_request->send);
-    if (api_request->send != NULL)
-        return api_request;
-    mem_free(api_request);
-    return NULL;
+    if (api_request->send == NULL) {
+        mem_free(api_request);
+        return NULL;
+    }
+    /* SQS and SMQ accept every delay in their range, whatever the retention period is. */
+    for (unsigned i = 0; i < entries; i++)
+        api_request->send[i].publish = (struct publish_fields){
+            .fields = message_fields_default(),
+            .uses_default_durability = true,
+            .uses_default_delay = true,
+            .allows_late_delay = true,
+        };
+    return api_request;
 }
 
 struct api_request *

@@ -18,12 +18,11 @@
 #include "rpc/access.h"
 #include "rpc/rpc.h"
 
-#define API_ENTRIES     16 /* The maximum number of messages or handles per request. */
-#define API_NAME_BYTES  LIMIT_QUEUE_NAME_BYTES
-#define API_DEDUP_BYTES 128
-#define API_LIST_COUNT  1000
-#define API_TOPIC_PAGE  100 /* The page size of TOPIC_LIST and SUBSCRIPTION_LIST. */
-#define API_TASKS       10
+#define API_ENTRIES    16 /* The maximum number of messages or handles per request. */
+#define API_NAME_BYTES LIMIT_QUEUE_NAME_BYTES
+#define API_LIST_COUNT 1000
+#define API_TOPIC_PAGE 100 /* The page size of TOPIC_LIST and SUBSCRIPTION_LIST. */
+#define API_TASKS      10
 
 enum api_operation {
     /* Operations on messages: */
@@ -95,18 +94,11 @@ struct api_receipt_handle {
 struct api_send {
     /* The message. The request owns the reference publish.body, a blob that contains
      * the body (as the contents of a JSON string), the message key and the attributes.
-     * The durability field is ignored in favour of the queue's default-durability. */
+     * api_request_new() selects the default priority, durability and delay. */
     struct publish_fields publish;
-    uint32_t attributes_size;
-    uint8_t attributes_kind; /* An enum attributes_kind. */
-    uint8_t priority;        /* 1 (highest) to 16, or 0 if unspecified. */
-    bool has_delay;          /* If false, the queue's delay-secs applies. */
     /* True if the deduplication id was derived from the body. Only queues with
      * content-dedup accept such an id. */
     bool is_body_dedup;
-    uint8_t dedup_size;
-    /* The deduplication id. dedup_size is 0 if there is none. */
-    char dedup[API_DEDUP_BYTES];
 };
 
 /* A received or peeked message. */

@@ -22,8 +22,11 @@
 #define CLIENT_BATCH_ENTRIES (LIMIT_TRANSACTION_COPIES / LIMIT_SUBSCRIPTIONS)
 
 struct client_batch_entry {
-    /* For an ack, the message to acknowledge. For a publish, the id in a successful result. */
-    struct uuid id;
+    union {
+        /* For an ack, the message to acknowledge. For a publish, the id in a successful result. */
+        struct uuid id;
+        struct late_delay late; /* If failure_is_late_delay(code). */
+    };
     /* The error that the protocol's parser found in this publish, or 0. */
     uint16_t parser_code;
     uint16_t code; /* The result: 0 or an error from rpc/error.h. */

@@ -37,6 +37,8 @@ code_publish(struct codec *c, struct publish_fields *p)
     CODE(c, p->has_bad_labels);
     CODE(c, p->uses_default_durability);
     CODE(c, p->uses_default_delay);
+    CODE(c, p->allows_late_delay);
+    CODE(c, p->may_overdraw);
     CODE(c, p->counted_bytes);
     size_t extra = (size_t)p->dedup_size + p->kind_size + p->path_size;
     size_t size =
@@ -310,12 +312,7 @@ static void
 code_send(struct codec *c, struct api_send *s)
 {
     code_publish(c, &s->publish);
-    CODE(c, s->attributes_size);
-    CODE(c, s->attributes_kind);
-    CODE(c, s->priority);
-    CODE(c, s->has_delay);
     CODE(c, s->is_body_dedup);
-    CODE_TEXT(c, s->dedup, s->dedup_size);
     c->in.bad |= s->publish.body == NULL;
 }
 

@@ -170,6 +170,13 @@ code_login_reply(struct codec *c, struct login_fields *login)
 }
 
 static void
+code_late_delay(struct codec *c, struct late_delay *late)
+{
+    CODE(c, late->delay_ms);
+    CODE(c, late->lifetime_ms);
+}
+
+static void
 code_batch_results(struct codec *c, struct client_batch *batch)
 {
     for (uint32_t i = 0; i < batch->count; i++) {
@@ -177,6 +184,8 @@ code_batch_results(struct codec *c, struct client_batch *batch)
         if (CODE_UP_TO(c, entry->code, FAILURE_END - 1) == 0 &&
             batch->publishes != NULL)
             CODE_ID(c, entry->id);
+        else if (failure_is_late_delay(entry->code))
+            code_late_delay(c, &entry->late);
     }
 }
 
@@ -200,7 +209,9 @@ code_reply(struct codec *c, struct request *request)
     CODE_UP_TO(c, r->code, FAILURE_END - 1);
     CODE_UP_TO(c, r->shape, REPLY_MEMBERS);
     CODE_UP_TO(c, r->after, AFTER_LOGOUT);
-    if (code_number(c, !uuid_is_zero(&r->id), 1) != 0)
+    if (failure_is_late_delay(r->code))
+        code_late_delay(c, &r->late);
+    else if (code_number(c, !uuid_is_zero(&r->id), 1) != 0)
         CODE_ID(c, r->id);
     CODE(c, r->number);
     CODE_UP_TO(c, r->setting, SETTING_COUNT);

@@ -2,6 +2,7 @@
 #include "rpc/error.h"
 
 #include <stddef.h>
+#include <stdio.h>
 
 struct failure_line {
     uint16_t code;
@@ -35,4 +36,19 @@ const char *
 failure_text(unsigned code)
 {
     return find(code)->text;
+}
+
+const char *
+failure_describe(unsigned code,
+                 const struct late_delay *late,
+                 char buffer[FAILURE_TEXT_BYTES])
+{
+    if (!failure_is_late_delay(code))
+        return failure_text(code);
+    (void)snprintf(
+        buffer, FAILURE_TEXT_BYTES,
+        "%s The delay is %.13g s, but the message would expire after %.13g s.",
+        failure_text(code), (double)late->delay_ms / 1000,
+        (double)late->lifetime_ms / 1000);
+    return buffer;
 }

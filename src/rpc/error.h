@@ -93,6 +93,11 @@ enum failure_kind {
     X(FAILURE_OVERTAKEN, 220, FULL,                                                    \
       "The message was not stored, and a later message of this producer was. "         \
       "Publish it again as a new message.")                                            \
+    X(FAILURE_DELAY_RETENTION, 221, REQUEST,                                           \
+      "Cannot publish: the delay must be shorter than the retention-secs of each "     \
+      "queue that receives the message.")                                              \
+    X(FAILURE_DELAY_TTL, 222, REQUEST,                                                 \
+      "Cannot publish: the delay must be shorter than the message's time to live.")    \
     /* Subscribers */                                                                  \
     X(FAILURE_CAPACITY, 300, REQUEST, "Invalid capacity.")                             \
     X(FAILURE_NO_MESSAGE, 301, ABSENT, "Invalid message id.")                          \
@@ -355,6 +360,36 @@ failure_is_quota(unsigned code)
 {
     return code >= FAILURE_QUOTA_FIRST && code <= FAILURE_QUOTA_LAST;
 }
+
+/* Returns true if the code reports that a tenant has exceeded a limit on a rate. */
+static inline bool
+failure_is_rate(unsigned code)
+{
+    return code == FAILURE_QUOTA_PUBLISH_RATE ||
+           code == FAILURE_QUOTA_PUBLISH_BYTES_RATE || code == FAILURE_FILTER_RATE ||
+           code == FAILURE_CHANGE_RATE;
+}
+
+/* A delay that does not end before its message expires. */
+struct late_delay {
+    uint64_t delay_ms;
+    uint64_t lifetime_ms; /* The retention period or the time to live. */
+};
+
+/* Returns true if a struct late_delay accompanies the code. */
+static inline bool
+failure_is_late_delay(unsigned code)
+{
+    return code == FAILURE_DELAY_RETENTION || code == FAILURE_DELAY_TTL;
+}
+
+#define FAILURE_TEXT_BYTES 256
+
+/* Returns the text of an error with its values. The result is static or is stored in `buffer`.
+ * Reads *late only if failure_is_late_delay(code). */
+const char *failure_describe(unsigned code,
+                             const struct late_delay *late,
+                             char buffer[FAILURE_TEXT_BYTES]);
 
 /* Returns the kind of an error. An unknown code, for example from a newer server, is
  * treated as FAILURE_UNKNOWN. */

@@ -153,6 +153,11 @@ struct publish_fields {
     bool uses_default_durability;
     /* If set, the broker replaces fields.delay_secs with the queue's delay-secs. */
     bool uses_default_delay;
+    /* If set, the broker accepts the message even if it expires before its delay ends. */
+    bool allows_late_delay;
+    /* If set, the message may overdraw a rate quota, because its sender cannot be told to retry. The
+     * reply says how long the sender must wait (broker/publish_rate.h). */
+    bool may_overdraw;
     /* The size that the queue's max-message-bytes limits, as the client's protocol
      * defines it. 0 if the broker does not apply that limit to the client. */
     uint32_t counted_bytes;
@@ -487,12 +492,16 @@ struct reply {
     uint16_t code;
     enum reply_shape shape;
     enum after_reply after;
-    /* The message id for REPLY_ID and REPLY_MESSAGE, the session id for
+    union {
+        /* The message id for REPLY_ID and REPLY_MESSAGE, the session id for
      * REPLY_SESSION, or the producer id for REPLY_PRODUCER. */
-    struct uuid id;
+        struct uuid id;
+        struct late_delay late; /* If failure_is_late_delay(code). */
+    };
     /* The meaning depends on the reply:
      *
      * - REPLY_SUBSCRIBERS: the number of consumers.
+     * - A successful publish with may_overdraw: see request_rate_wait_ms().
      * - The login of an AMQP link: the queue's max-message-bytes.
      * - The start of a subscription to notifications: the last event number plus 1.
      * - FAILURE_JSON: 1 if the request was a malformed binary batch, and otherwise 0.
@@ -687,5 +696,16 @@ void rpc_free(struct rpc_msg *rpc);
 void rpc_list_free(struct mail_list *chain);
 /* Appends all messages of `more` to `to`, and leaves `more` empty. O(1). */
 void rpc_list_move(struct mail_list *to, struct mail_list *more);
+
+/* Returns how long the sender of a completed request must wait before it publishes again. The
+ * result is 0 unless a publish with may_overdraw has exhausted a rate quota. */
+static inline uint64_t
+request_rate_wait_ms(const struct request *r)
+{
+    bool is_publish = r->rpc.kind == RPC_PUBLISH || r->rpc.kind == RPC_TRANSACTION;
+    return is_publish && r->reply.shape == REPLY_STATUS && r->reply.code == 0
+               ? r->reply.number
+               : 0;
+}
 
 #endif

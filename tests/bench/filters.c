@@ -168,8 +168,7 @@ publish(struct world *w, const struct bytes *body)
         .attributes = slice_of(attributes.data, attributes.size),
     };
     request->send[0].publish.fields.type = BODY_TEXT;
-    request->send[0].attributes_kind = ATTRIBUTES_SQS;
-    request->send[0].attributes_size = (uint32_t)attributes.size;
+    request->send[0].publish.fields.attributes_kind = ATTRIBUTES_SQS;
     if (!publish_set_parts(&request->send[0].publish, &parts))
         abort();
     bytes_fini(&attributes);

@@ -104,13 +104,13 @@ export class Connection extends Endpoint {
   }
 
   /** Attaches a sender to a target, which is an address or has rhea's fields of a terminus. */
-  senderTo(target) {
-    return this.#attach(new Sender(), this.rhea.open_sender({ target }), "sender", "target");
+  senderTo(target, options) {
+    return this.#attach(new Sender(), this.rhea.open_sender({ target, ...options }), "sender", "target");
   }
 
   /** Attaches a sender to the anonymous relay. */
-  relay() {
-    const sender = this.rhea.open_sender({ target: {} });
+  relay(options) {
+    const sender = this.rhea.open_sender({ target: {}, ...options });
     return this.#attach(new Sender(), sender, "sender", "target", () => sender.credit > 0);
   }
 

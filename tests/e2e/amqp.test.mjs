@@ -78,8 +78,9 @@ for (const [name, valueOf] of [["x-opt-delivery-delay", (ms) => ms], ["x-opt-del
 
 test("a message whose ttl has expired is not delivered", async () => {
   const { sender, receiver } = await links("ttl");
-  await sender.send({ body: "short", ttl: 100, message_annotations: { "x-opt-delivery-delay": 200 } });
+  await sender.send({ body: "short", ttl: 100 });
   await sender.send({ body: "long", ttl: 2 ** 32 - 1, message_annotations: { "x-opt-delivery-delay": 200 } });
+  await until(() => ctl("queue", "show", "ttl").delayed === 0);
   assert.deepEqual(bodies([await receiver.receive(), ...(await receiver.drain())]), ["long"]);
   assert.equal(ctl("queue", "show", "ttl").messages, 1);
 });

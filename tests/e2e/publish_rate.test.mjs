@@ -131,3 +131,44 @@ test("a node forwards only a few requests at a time for a client that ignores th
   assert.equal(stored("shop-flood") + rejected() - rejectedBefore, count);
   await client.drop();
 });
+
+const PRESETTLED = { snd_settle_mode: 1 };
+
+for (const [queue, quota, attach] of [
+  ["shop-plain", "max-publish-rate=100", (c) => c.senderTo("shop-plain", PRESETTLED)],
+  ["shop-restricted", "max-publish-bytes-rate=3500", (c) => c.senderTo("queues/shop-restricted", PRESETTLED)],
+  ["shop-relayed", "max-publish-rate=100", (c) => c.relay(PRESETTLED)],
+]) {
+  test(`a presettled sender to ${queue} waits for credit at ${quota} and loses nothing`, async (t) => {
+    setQuotas("max-publish-rate=unlimited", "max-publish-bytes-rate=unlimited");
+    setQuotas(quota);
+    const connection = await Connection.open(followers[0].amqp, { key });
+    t.after(() => connection.end());
+    const sender = await attach(connection);
+    const count = 250;
+    const started = performance.now();
+    for (let body = 0; body < count; body++) {
+      await sender.when("credit", () => sender.rhea.sendable());
+      sender.rhea.send({ to: queue, body: String(body) });
+      await new Promise(setImmediate); // rhea uses the credit when it writes the transfer.
+    }
+    await connection.close();
+    assert.equal(stored(queue), count);
+    assert.ok(performance.now() - started > 1000, "the sender has exceeded its quota");
+    const consumer = await logIn(queue, { role: "subscriber", capacity: count });
+    for (let body = 0; body < count; body++) assert.equal((await consumer.message()).body, String(body));
+    await consumer.drop();
+  });
+}
+
+test("a presettled message that cannot be stored detaches its link with the reason", async (t) => {
+  const connection = await Connection.open(followers[0].amqp, { key });
+  t.after(() => connection.end());
+  const errorOf = (sender) => sender.rhea.send({ to: "shop-a", body: "x" }) && sender.ended();
+  setQuotas("max-publish-rate=0");
+  assert.match(await errorOf(await connection.senderTo("queues/shop-a", PRESETTLED)), /max-publish-rate/);
+  setQuotas("max-publish-rate=unlimited");
+  cluster.ctl(leader, "queue", "set", "shop-a", "max-messages=1");
+  assert.match(await errorOf(await connection.senderTo("shop-a", PRESETTLED)), /message count exceeded/);
+  assert.match(await errorOf(await connection.relay(PRESETTLED)), /message count exceeded/);
+});

@@ -86,14 +86,16 @@ static void
 check_sent(const struct api_send *send)
 {
     struct slice all = blob_slice(send->publish.body);
-    struct slice text = slice_of(all.data, all.size - send->attributes_size);
-    struct content content = {.own = slice_of(slice_end(text), send->attributes_size)};
+    struct slice text =
+        slice_of(all.data, all.size - send->publish.fields.attributes_size);
+    struct content content = {
+        .own = slice_of(slice_end(text), send->publish.fields.attributes_size)};
     struct slice rest = content.own;
     struct smq_property property;
     struct xml_document d;
     struct bytes xml = {0};
     size_t count = 0;
-    require(utf8_is_valid(text) && send->priority <= 16);
+    require(utf8_is_valid(text) && send->publish.fields.priority <= 16);
     while (smq_block_next(&rest, &property))
         count++;
     require(rest.size == 0);

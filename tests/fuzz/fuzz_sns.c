@@ -80,9 +80,9 @@ check_api_request(const struct api_request *request)
     for (unsigned i = 0; i < request->entries; i++) {
         const struct api_send *send = &request->send[i];
         struct message_fields fields = send->publish.fields;
-        require(!send->publish.has_bad_labels && send->dedup_size <= API_DEDUP_BYTES);
+        require(!send->publish.has_bad_labels &&
+                send->publish.dedup_size <= DEDUP_BYTES);
         require(send->publish.counted_bytes <= SNS_MESSAGE_BYTES);
-        fields.attributes_kind = send->attributes_kind;
         check_notification(blob_slice(send->publish.body), fields);
     }
 }

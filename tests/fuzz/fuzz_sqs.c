@@ -56,9 +56,10 @@ check_api_request(const struct api_request *api_request)
     for (unsigned i = 0; api_request->operation == API_SEND && i < api_request->entries;
          i++) {
         const struct api_send *s = &api_request->send[i];
-        size_t beside = s->publish.fields.key_size + (size_t)s->attributes_size;
+        size_t beside =
+            s->publish.fields.key_size + (size_t)s->publish.fields.attributes_size;
         size_t size = 0;
-        require(s->publish.body->size > beside && s->dedup_size <= API_DEDUP_BYTES);
+        require(s->publish.body->size > beside && s->publish.dedup_size <= DEDUP_BYTES);
         struct slice wire =
             slice_of(s->publish.body->data, s->publish.body->size - beside);
         require(utf8_is_valid(wire) && json_unescaped_size(wire, &size) == ST_OK);
@@ -165,8 +166,9 @@ receive_with(struct core *core, struct slice attributes, uint8_t how)
             return;
     m.send.publish.body = blob_copy(attributes);
     m.send.publish.fields.type = 1;
-    m.send.attributes_size = (uint32_t)attributes.size;
-    m.send.attributes_kind = (how & 16) != 0 ? ATTRIBUTES_JSON : ATTRIBUTES_SQS;
+    m.send.publish.fields.attributes_size = (uint32_t)attributes.size;
+    m.send.publish.fields.attributes_kind =
+        (how & 16) != 0 ? ATTRIBUTES_JSON : ATTRIBUTES_SQS;
     core_add_message(&core->queues[0], &m);
     if ((how & 4) != 0)
         call_action(

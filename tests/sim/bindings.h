@@ -77,6 +77,7 @@ struct bound_client {
     uint64_t conn; /* The connection with a pending request, or 0. */
     uint64_t asked_us;
     enum bound_queue queue; /* The queue of the last receive request. */
+    uint32_t first_sent;    /* The number of the first message in the pending send. */
     uint8_t handle_count;
     struct api_receipt_handle handles[API_ENTRIES];
     /* The checker's record of the message of each handle, or NULL if there is none. */

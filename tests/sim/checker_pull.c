@@ -100,14 +100,17 @@ pull_publish(struct sim *s, uint32_t delay_secs)
 void
 pull_fill(const struct sim *s, uint64_t key, struct api_send *send)
 {
-    send->dedup_size =
-        (uint8_t)snprintf(send->dedup, sizeof send->dedup, "p%010llu%c",
-                          (unsigned long long)key, (char)('a' + key % 2));
-    send->publish.body = blob_copy(slice_of(send->dedup, send->dedup_size));
+    char text[32];
+    (void)snprintf(text, sizeof text, "p%010llu%c", (unsigned long long)key,
+                   (char)('a' + key % 2));
+    const struct publish_parts parts = {.body = slice_from_text(text),
+                                        .dedup = slice_from_text(text)};
+    if (!publish_set_parts(&send->publish, &parts))
+        abort();
     send->publish.fields.type = 1;
     send->publish.fields.key_size = PULL_KEY_BYTES;
     send->publish.fields.delay_secs = s->pulls->all[key - 1].delay_secs;
-    send->has_delay = send->publish.fields.delay_secs > 0;
+    send->publish.uses_default_delay = send->publish.fields.delay_secs == 0;
 }
 
 void

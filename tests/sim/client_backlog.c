@@ -145,8 +145,7 @@ fill_send(struct sim *s, uint32_t number, struct api_send *send)
         f->delay_secs = (uint32_t)sim_range(s, 1, 3);
     if (sim_chance(s, variety / 2))
         f->ttl_ms = (uint32_t)sim_range(s, 500, 6000);
-    send->priority = f->priority;
-    send->has_delay = true;
+    send->publish.uses_default_delay = false;
 }
 
 /* Creates the publisher's next request, or returns NULL if it has nothing to send. */

@@ -262,6 +262,8 @@ new_request(const struct sim_client *c,
 static void
 fill_send(uint32_t number, struct api_send *send)
 {
+    uint8_t dedup[4];
+    put_u32(dedup, number);
     char body[64];
     (void)snprintf(body, sizeof body, BODY_PREFIX "%u,\\\"rest\\\":%u}", number,
                    number % 5);
@@ -270,12 +272,10 @@ fill_send(uint32_t number, struct api_send *send)
         .key = slice_of(&"abcd"[number % BOUND_KEYS], 1),
         .attributes = slice_from_text(number % 3 == 0 ? "{\"colour\":\"red\"}"
                                                       : "{\"colour\":\"blue\"}"),
+        .dedup = slice_of(dedup, sizeof dedup),
         .labels.kind = slice_from_text(number % 2 == 1 ? "odd" : "even"),
     };
-    put_u32((uint8_t *)send->dedup, number);
-    send->dedup_size = 4;
-    send->attributes_size = (uint32_t)parts.attributes.size;
-    send->attributes_kind = ATTRIBUTES_JSON;
+    send->publish.fields.attributes_kind = ATTRIBUTES_JSON;
     send->publish.fields.type = BODY_TEXT;
     bool has_memory = publish_set_parts(&send->publish, &parts);
     assert(has_memory);
@@ -284,7 +284,7 @@ fill_send(uint32_t number, struct api_send *send)
 /* Creates the publisher's next request, or returns NULL if it has nothing to send. The limit leaves room
  * for the publishes that several leaders accept. */
 static struct api_request *
-publish(struct sim *s, const struct sim_client *c)
+publish(struct sim *s, struct sim_client *c)
 {
     if (s->is_healed || s->bound->last_number >= BOUND_PUBLISHES / 4)
         return NULL;
@@ -294,6 +294,7 @@ publish(struct sim *s, const struct sim_client *c)
     struct api_request *request = new_request(
         c, API_SEND, is_direct ? bound_name(queue) : bound_topic_name(topic),
         sim_range(s, 1, 3));
+    c->bound.first_sent = s->bound->last_number + 1;
     for (uint8_t i = 0; i < request->entries; i++) {
         fill_send(++s->bound->last_number, &request->send[i]);
         if (is_direct)
@@ -378,8 +379,7 @@ bound_got(struct sim *s, struct sim_client *c, const struct api_request *reply)
     k->conn = 0;
     for (uint8_t i = 0; reply->code == 0 && i < reply->entries; i++) {
         if (reply->operation == API_SEND && reply->results[i].code == 0)
-            bound_confirmed(s, get_u32((const uint8_t *)reply->send[i].dedup),
-                            &reply->results[i].id);
+            bound_confirmed(s, k->first_sent + i, &reply->results[i].id);
         if (reply->operation == API_DELETE && reply->results[i].code == 0 &&
             k->held[i] != NULL) {
             k->held[i]->deleted_us = s->now_us;

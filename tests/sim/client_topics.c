@@ -126,14 +126,14 @@ publish(struct sim *s, const struct sim_client *c)
     uint64_t number = is_news ? s->news->confirmed + 1 : sim_random(s);
     struct api_request *api_request =
         new_request(c, API_SEND, is_news ? news_name(NEWS_PUBLISHER) : "noise");
-    uint8_t *body = (uint8_t *)api_request->send->dedup;
+    uint8_t body[8];
     put_u64(body, number);
     struct publish_parts parts = {
         .body = slice_of(body, 8),
+        .dedup = slice_of(body, is_news ? 8 : 0),
         .key = slice_of(&"abc"[number % NEWS_KEYS], 1),
         .labels.kind = slice_from_text(number % 2 == 1 ? "odd" : "even"),
     };
-    api_request->send->dedup_size = is_news ? 8 : 0;
     api_request->send->publish.fields.type = BODY_TEXT;
     bool has_memory = publish_set_parts(&api_request->send->publish, &parts);
     assert(has_memory);
@@ -197,8 +197,8 @@ topics_got(struct sim *s, struct sim_client *c, const struct api_request *api_re
     if (api_request->code != 0)
         return;
     if (api_request->operation == API_SEND) {
-        s->news->confirmed +=
-            api_request->results[0].code == 0 && api_request->send->dedup_size > 0;
+        s->news->confirmed += api_request->results[0].code == 0 &&
+                              api_request->send->publish.dedup_size > 0;
         return;
     }
     if (api_request->operation == API_DELETE && api_request->results[0].code == 0)

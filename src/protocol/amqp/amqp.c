@@ -56,6 +56,8 @@ set_due(struct amqp *a)
     } else if (a->phase == AMQP_PHASE_OPEN) {
         s->due_ms = min_u64(min_u64(idle_deadline_ms(a), heartbeat_deadline_ms(a)),
                             amqp_transactions_deadline_ms(a));
+        if (a->credit_due_ms != 0)
+            s->due_ms = min_u64(s->due_ms, a->credit_due_ms);
     }
 }
 
@@ -118,6 +120,7 @@ tick(struct stream *s)
 {
     struct amqp *a = s->state;
     amqp_transactions_expire(a);
+    amqp_resume_credit(a);
     send_due(a);
     keep_alive(a);
     amqp_account(a);

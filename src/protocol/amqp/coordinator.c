@@ -125,6 +125,7 @@ void
 amqp_commit_replied(struct amqp *a, struct amqp_link *link, const struct request *r)
 {
     struct amqp_origin origin;
+    char text[FAILURE_TEXT_BYTES];
     memcpy(&origin, r->context, sizeof origin);
     struct amqp_entry *entry =
         amqp_index_find(&a->transactions, origin.transfer.transaction);
@@ -132,8 +133,12 @@ amqp_commit_replied(struct amqp *a, struct amqp_link *link, const struct request
                          r->reply.code == 0);
     if (r->reply.code == 0)
         amqp_settle(a, link, origin.transfer.id, AMQP_ACCEPTED);
+    else if (
+        link->forbids_rejected) /* The link retains its error, so the text must be static. */
+        amqp_link_fail(a, link, commit_error(amqp_error_of(r->reply.code)));
     else
-        refuse(a, link, origin.transfer.id, commit_error(amqp_error_of(r->reply.code)));
+        refuse(a, link, origin.transfer.id,
+               commit_error(amqp_error_of_reply(&r->reply, text)));
     if (amqp_link_has_failed(link))
         amqp_roll_back(a, NULL, link);
     amqp_grant_credit(a, link);

@@ -36,3 +36,10 @@ amqp_error_of(unsigned code)
     }
     return AMQP_ERROR_OF("internal-error", text);
 }
+
+struct amqp_error
+amqp_error_of_reply(const struct reply *reply, char buffer[FAILURE_TEXT_BYTES])
+{
+    return (struct amqp_error){amqp_error_of(reply->code).condition,
+                               failure_describe(reply->code, &reply->late, buffer)};
+}

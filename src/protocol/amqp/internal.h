@@ -151,6 +151,8 @@ struct amqp_link {
     /* Producers only. Coordinator and anonymous relay links never log in at the broker. */
     bool is_coordinator;
     bool is_relay;
+    /* The limit on the sum of the credit and the pending requests, or 0 before the first credit. */
+    uint16_t credit_window;
     bool
         forbids_rejected; /* True if the client's source lists outcomes, but not "rejected". */
     /* The stored name of the link's queue or topic. A message that is sent in a transaction
@@ -292,6 +294,8 @@ struct amqp {
     struct amqp_session held;
     /* The memory of sessions, links and their data. See amqp_account(). */
     size_t accounted_bytes;
+    /* The time until which producers get no credit because of a rate quota, or 0. */
+    uint64_t credit_due_ms;
 };
 
 /* The state that all connections of a network thread share. */
@@ -422,6 +426,8 @@ amqp_publish_replied(struct amqp *a, struct amqp_link *link, const struct reques
 /* Restores a producer's credit when at least half of LIMIT_AMQP_CREDIT has been used.
  * Publishes that await a reply count towards the limit. */
 void amqp_grant_credit(struct amqp *a, struct amqp_link *link);
+/* Renews the credit of all producers if a->credit_due_ms has been reached. */
+void amqp_resume_credit(struct amqp *a);
 
 /* --- consumer.c --- */
 

@@ -30,19 +30,53 @@ read_header(const struct amqp_value *section, struct amqp_header *ret_header)
 
 /* --- Incoming messages --- */
 
-/* Computes the delay from from_ms until `time`, and stores it in *delay_ms if it is
+#define SCHEDULE_PROPERTY "_AMQ_SCHED_DELIVERY"
+#define DELAY_ERROR                                                                    \
+    AMQP_ERROR_OF("invalid-field",                                                     \
+                  "x-opt-delivery-delay, x-opt-delivery-time, "                        \
+                  "x-opt-scheduled-enqueue-time and " SCHEDULE_PROPERTY                \
+                  " must be integers in milliseconds, at most 100 years from now.")
+
+/* Computes the delay from from_ms until `time`, and stores it in *publish if it is
  * longer than the delay already there. If a message specifies several delays, the
  * longest therefore applies. Returns false if `time` is not an integer or the delay is
  * too long. */
 static bool
-read_delay(const struct amqp_value *time, uint64_t from_ms, uint64_t *delay_ms)
+read_delay(const struct amqp_value *time,
+           uint64_t from_ms,
+           struct publish_fields *publish)
 {
+    struct message_fields *f = &publish->fields;
     if (time->type != AMQP_SIGNED && time->type != AMQP_UNSIGNED)
         return false;
+    uint64_t delay_ms = (uint64_t)1000 * f->delay_secs + f->delay_rest_ms;
     bool is_negative = time->type == AMQP_SIGNED && (int64_t)time->number < 0;
-    if (!is_negative && time->number > from_ms + *delay_ms)
-        *delay_ms = time->number - from_ms;
-    return *delay_ms / 1000 <= LIMIT_SCHEDULE_SECS;
+    if (!is_negative && time->number > from_ms + delay_ms)
+        delay_ms = time->number - from_ms;
+    publish->uses_default_delay = false;
+    f->delay_secs = (uint32_t)(delay_ms / 1000);
+    f->delay_rest_ms = (uint16_t)(delay_ms % 1000);
+    return delay_ms / 1000 <= LIMIT_SCHEDULE_SECS;
+}
+
+/* Applies the application property in which ActiveMQ Artemis takes a delivery time. Returns false if it is invalid. */
+static bool
+read_schedule_property(const struct amqp_options *options,
+                       const struct amqp_value *section,
+                       struct publish_fields *publish)
+{
+    /* Few messages have the property, and searching is cheaper than decoding. */
+    if (section->encoded.size == 0 ||
+        memmem(section->encoded.data, section->encoded.size, SCHEDULE_PROPERTY,
+               strlen(SCHEDULE_PROPERTY)) == NULL)
+        return true;
+    for (struct amqp_fields f = amqp_fields_of(section); f.left > 0;) {
+        struct amqp_value name = amqp_next(&f);
+        struct amqp_value value = amqp_next(&f);
+        if (value.type != AMQP_NULL && amqp_is_text(&name, SCHEDULE_PROPERTY))
+            return read_delay(&value, options->wall_ms_cb(options->context), publish);
+    }
+    return true;
 }
 
 static bool
@@ -56,24 +90,22 @@ is_dedup_id(const struct amqp_value *v)
 static struct amqp_error
 read_annotations(const struct amqp_options *options,
                  const struct amqp_value *section,
-                 struct message_fields *fields,
+                 struct publish_fields *publish,
                  struct slice *ret_dedup)
 {
     struct amqp_fields f = amqp_fields_of(section);
-    uint64_t delay_ms = 0;
     while (f.left > 0) {
         struct amqp_value key = amqp_next(&f);
         struct amqp_value value = amqp_next(&f);
         if (value.type == AMQP_NULL)
             continue;
-        bool is_time = amqp_is_text(&key, "x-opt-delivery-time");
+        bool is_time = amqp_is_text(&key, "x-opt-delivery-time") ||
+                       amqp_is_text(&key, "x-opt-scheduled-enqueue-time") ||
+                       amqp_is_text(&key, SCHEDULE_PROPERTY);
         if (is_time || amqp_is_text(&key, "x-opt-delivery-delay")) {
             uint64_t from_ms = is_time ? options->wall_ms_cb(options->context) : 0;
-            if (!read_delay(&value, from_ms, &delay_ms))
-                return AMQP_ERROR_OF(
-                    "invalid-field",
-                    "x-opt-delivery-delay and x-opt-delivery-time must be integers in "
-                    "milliseconds, at most 100 years from now.");
+            if (!read_delay(&value, from_ms, publish))
+                return DELAY_ERROR;
         } else if (amqp_is_text(&key, "x-opt-dedup-id")) {
             if (!is_dedup_id(&value))
                 return AMQP_ERROR_OF("invalid-field",
@@ -82,8 +114,6 @@ read_annotations(const struct amqp_options *options,
             *ret_dedup = value.data;
         }
     }
-    fields->delay_secs = (uint32_t)(delay_ms / 1000);
-    fields->delay_rest_ms = (uint16_t)(delay_ms % 1000);
     return AMQP_NO_ERROR;
 }
 
@@ -141,13 +171,14 @@ drop_invalid_labels(struct labels *labels)
         labels->subject = slice_of(NULL, 0);
 }
 
-/* Shortens the time to live in `fields` so that it ends at the absolute-expiry-time, if the
+/* Shortens the time to live in *publish so that it ends at the absolute-expiry-time, if the
  * message has one. An expiry time that is too distant for fields->ttl_ms is ignored. */
 static void
 apply_expiry_time(const struct amqp_options *options,
                   const struct amqp_value *properties,
-                  struct message_fields *fields)
+                  struct publish_fields *publish)
 {
+    struct message_fields *fields = &publish->fields;
     struct amqp_fields f = amqp_fields_of(properties);
     if (f.left <= EXPIRY_FIELD)
         return;
@@ -164,6 +195,8 @@ apply_expiry_time(const struct amqp_options *options,
         fields->ttl_ms = 1;
         fields->delay_secs = 0;
         fields->delay_rest_ms = 1;
+        publish->uses_default_delay = false;
+        publish->allows_late_delay = true;
     } else if (expiry.number - now_ms <=
                (fields->ttl_ms > 0 ? fields->ttl_ms : UINT32_MAX)) {
         fields->ttl_ms = (uint32_t)(expiry.number - now_ms);
@@ -191,12 +224,17 @@ amqp_message_publish(const struct amqp_options *options,
     fields->durability = header.is_durable ? 2 : 1;
     fields->priority = amqp_queue_priority(header.priority);
     fields->ttl_ms = header.ttl_ms;
+    ret_publish->uses_default_delay = true;
+    ret_publish->counted_bytes = (uint32_t)message.size;
+    if (!read_schedule_property(options, &sections->application_properties,
+                                ret_publish))
+        return DELAY_ERROR;
     if (is_for_topic)
         read_labels(sections, &parts.labels);
     struct amqp_error error =
-        read_annotations(options, &sections->annotations, fields, &parts.dedup);
+        read_annotations(options, &sections->annotations, ret_publish, &parts.dedup);
     if (link_options & LINK_STANDARD_MESSAGES) {
-        apply_expiry_time(options, &sections->properties, fields);
+        apply_expiry_time(options, &sections->properties, ret_publish);
         if (is_for_topic)
             drop_invalid_labels(&parts.labels);
     }

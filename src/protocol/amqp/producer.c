@@ -2,37 +2,64 @@
  * (sections 2.6.12 to 2.6.14). A message is accepted when it is committed.
  *
  * A single-frame message is copied only once, from the frame into the blob that the
- * queue stores. */
+ * queue stores.
+ *
+ * A presettled message cannot be retried, so it may overdraw a rate quota. The connection's producers
+ * then get no credit until the overdraft is repaid. The link starts again with one credit, and
+ * each message within the quota adds one. */
 #include "protocol/amqp/internal.h"
 
 #include "protocol/amqp/transaction.h"
 
 #include <string.h>
 
+/* The first credit of a client that has a rate quota. */
+#define LIMITED_CREDIT 64
+
 void
 amqp_grant_credit(struct amqp *a, struct amqp_link *link)
 {
-    if (link->credit + link->pending_requests > LIMIT_AMQP_CREDIT / 2 ||
-        link->attach != NULL || amqp_link_has_failed(link))
+    if (link->credit + link->pending_requests > link->credit_window / 2u ||
+        link->attach != NULL || amqp_link_has_failed(link) ||
+        (a->credit_due_ms != 0 && !link->is_coordinator))
         return;
-    link->credit = LIMIT_AMQP_CREDIT - link->pending_requests;
+    if (link->credit_window == 0)
+        link->credit_window =
+            a->stream->has_rate_limit ? LIMITED_CREDIT : LIMIT_AMQP_CREDIT;
+    link->credit = link->credit_window - link->pending_requests;
     amqp_send_flow(a, link->session, link);
 }
 
-/* Returns true if the error means that a relay link could not route a message. */
-static bool
-is_routing_error(struct amqp_error error)
+void
+amqp_resume_credit(struct amqp *a)
 {
-    return strcmp(error.condition, "amqp:not-found") == 0 ||
-           strcmp(error.condition, "amqp:unauthorized-access") == 0;
+    if (a->credit_due_ms == 0 || a->credit_due_ms > a->stream->tick->now_ms)
+        return;
+    a->credit_due_ms = 0;
+    for (struct tree_node *n = tree_first(&a->links); n != NULL; n = tree_next(n)) {
+        struct amqp_link *link = CONTAINER_OF(n, struct amqp_link, in_connection.node);
+        if (link->is_producer)
+            amqp_grant_credit(a, link);
+    }
+}
+
+/* Adjusts the link's credit window after a message for which the sender must wait for wait_ms. */
+static void
+pace(struct amqp *a, struct amqp_link *link, uint64_t wait_ms)
+{
+    if (wait_ms > 0) {
+        a->credit_due_ms = a->stream->tick->now_ms + wait_ms;
+        link->credit_window = 1;
+    } else if (link->credit_window < LIMIT_AMQP_CREDIT) {
+        link->credit_window++;
+    }
 }
 
 /* Rejects an incoming delivery, and makes its transaction fail if it has one.
  *
  * If the link does not allow the outcome "rejected", an unsettled delivery detaches the
- * link instead. A presettled delivery gets no outcome. It detaches the link only if it
- * names an unknown transaction, or if a relay link cannot route it outside a
- * transaction. */
+ * link instead. A presettled delivery gets no outcome. Unless a failed commit will report the
+ * error, it detaches a link with LINK_STANDARD_OUTCOMES, so that the sender learns of the loss. */
 static void
 reject(struct amqp *a,
        struct amqp_link *link,
@@ -47,7 +74,7 @@ reject(struct amqp *a,
                            error);
     else if (!transfer->is_settled ||
              (t == NULL && (transfer->transaction != AMQP_NO_TRANSACTION ||
-                            (link->is_relay && is_routing_error(error)))))
+                            (link->options & LINK_STANDARD_OUTCOMES))))
         amqp_link_fail(a, link, error);
 }
 
@@ -70,7 +97,7 @@ convert(struct amqp *a,
         uint16_t options,
         struct publish_fields *ret_publish)
 {
-    *ret_publish = (struct publish_fields){.body = NULL};
+    *ret_publish = (struct publish_fields){.may_overdraw = link->transfer.is_settled};
     if (sections->body.descriptor == AMQP_SEQUENCE &&
         !(options & LINK_STANDARD_MESSAGES)) {
         struct amqp_error error =
@@ -130,7 +157,8 @@ publish_by_name(struct amqp *a,
                  name_is_topic(slice_of(target.name, target.name_size)), target.options,
                  &fields))
         return;
-    fields.counted_bytes = (uint32_t)message.size;
+    if (t != NULL)
+        pace(a, link, 0);
     if (t == NULL)
         amqp_relay_publish(a, link, &target, &fields);
     else if ((error = amqp_transaction_send(a, t, &target, &fields)).condition != NULL)
@@ -172,6 +200,23 @@ publish(struct amqp *a, struct amqp_link *link, struct slice message)
     }
 }
 
+/* Reports that the broker has rejected a message. */
+static void
+reject_with_reply(struct amqp *a,
+                  struct amqp_link *link,
+                  const struct amqp_transfer *transfer,
+                  const struct reply *reply)
+{
+    char text[FAILURE_TEXT_BYTES];
+    struct amqp_error error = amqp_error_of_reply(reply, text);
+    reject(a, link, transfer, error);
+    if (transfer->is_settled && failure_is_rate(reply->code))
+        amqp_link_fail(a, link, error);
+    /* A failed link retains its error beyond this call. */
+    if (link->error.text == text)
+        link->error = amqp_error_of(reply->code);
+}
+
 void
 amqp_publish_replied(struct amqp *a, struct amqp_link *link, const struct request *r)
 {
@@ -179,9 +224,10 @@ amqp_publish_replied(struct amqp *a, struct amqp_link *link, const struct reques
     size_t offset = link->is_relay ? offsetof(struct amqp_origin, transfer) : 0;
     memcpy(&transfer, r->context + offset, sizeof transfer);
     if (r->reply.code != 0)
-        reject(a, link, &transfer, amqp_error_of(r->reply.code));
+        reject_with_reply(a, link, &transfer, &r->reply);
     else if (!transfer.is_settled)
         amqp_settle(a, link, transfer.id, AMQP_ACCEPTED);
+    pace(a, link, request_rate_wait_ms(r));
     amqp_grant_credit(a, link);
 }
 

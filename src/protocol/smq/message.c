@@ -139,20 +139,19 @@ use_message(struct smq_request_state *a,
         } else if (is_named(e, delay.name)) {
             if (!smq_read_number(e->text, &delay, &value, &a->fault))
                 return false;
-            send->has_delay = true;
+            send->publish.uses_default_delay = false;
             send->publish.fields.delay_secs = value;
         } else if (is_named(e, priority.name) && !is_unset_priority(a, e)) {
             if (!smq_read_number(e->text, &priority, &value, &a->fault))
                 return false;
-            send->priority = (uint8_t)value;
+            send->publish.fields.priority = (uint8_t)value;
         }
     }
     size_t property_bytes;
     if (!smq_properties_read(a, d, index, &parts.attributes, &property_bytes))
         return false;
     send->publish.counted_bytes = (uint32_t)property_bytes;
-    send->attributes_size = (uint32_t)parts.attributes.size;
-    send->attributes_kind =
+    send->publish.fields.attributes_kind =
         parts.attributes.size > 0 ? ATTRIBUTES_SMQ : ATTRIBUTES_NONE;
     return use_body(a, body, &parts, send);
 }

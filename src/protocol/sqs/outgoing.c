@@ -7,8 +7,6 @@
 
 #include "base/text.h"
 
-#include <string.h>
-
 /* Returns the body in JSON-escaped form, which may be borrowed from `scratch`. */
 static struct slice
 wire_of(const struct outgoing *m, struct bytes *scratch)
@@ -22,22 +20,6 @@ wire_of(const struct outgoing *m, struct bytes *scratch)
     return slice_of(scratch->data, scratch->size);
 }
 
-static void
-set_dedup(const struct outgoing *m, struct hasher *hasher, struct api_send *send)
-{
-    uint8_t digest[SHA256_BYTES];
-    struct slice given = m->block.dedup;
-    if (given.data == NULL && m->is_fifo) {
-        hash_sha256(hasher, m->body, digest);
-        hash_write_hex(slice_of(digest, sizeof digest), (uint8_t *)send->dedup);
-        send->dedup_size = 2 * sizeof digest;
-        send->is_body_dedup = true;
-    } else if (given.size > 0) {
-        memcpy(send->dedup, given.data, given.size);
-        send->dedup_size = (uint8_t)given.size;
-    }
-}
-
 bool
 outgoing_fill(const struct outgoing *m,
               const struct outgoing_tools *tools,
@@ -46,10 +28,16 @@ outgoing_fill(const struct outgoing *m,
               uint8_t *ret_attributes_md5)
 {
     struct sqs_block block = m->block;
-    set_dedup(m, tools->hasher, send);
+    uint8_t digest[SHA256_BYTES];
+    uint8_t hex[2 * SHA256_BYTES];
+    send->is_body_dedup = block.dedup.data == NULL && m->is_fifo;
+    if (send->is_body_dedup) {
+        hash_sha256(tools->hasher, m->body, digest);
+        hash_write_hex(slice_of(digest, sizeof digest), hex);
+        block.dedup = slice_of(hex, sizeof hex);
+    }
     hash_md5(tools->hasher, m->body, ret_body_md5);
     block.body_md5 = ret_body_md5;
-    block.dedup = slice_of(send->dedup, send->dedup_size);
     block.attributes = slice_of(NULL, 0);
     if (block.count > 0) {
         bytes_clear(tools->scratch);
@@ -64,12 +52,12 @@ outgoing_fill(const struct outgoing *m,
         .body = wire_of(m, tools->scratch),
         .key = m->group,
         .attributes = slice_of(tools->block->data, tools->block->size),
+        .dedup = block.dedup,
         .labels = m->labels,
     };
     if (!publish_set_parts(&send->publish, &parts))
         return false;
     send->publish.fields.type = BODY_TEXT;
-    send->attributes_size = (uint32_t)parts.attributes.size;
-    send->attributes_kind = ATTRIBUTES_SQS;
+    send->publish.fields.attributes_kind = ATTRIBUTES_SQS;
     return true;
 }

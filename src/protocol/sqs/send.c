@@ -11,7 +11,7 @@
 struct sqs_error
 sqs_check_id(const char *parameter, struct slice id)
 {
-    bool is_valid = id.size > 0 && id.size <= API_DEDUP_BYTES;
+    bool is_valid = id.size > 0 && id.size <= DEDUP_BYTES;
     for (size_t i = 0; is_valid && i < id.size; i++)
         is_valid = id.data[i] > ' ' && id.data[i] <= '~';
     if (is_valid || id.data == NULL)
@@ -141,8 +141,10 @@ fill_send(struct request_state *a,
     if (!outgoing_fill(&m, &tools, send, saved->body_md5, saved->attributes_md5))
         return false;
     send->publish.counted_bytes = (uint32_t)counted_size(e);
-    send->has_delay = e->delay.is_present && !a->is_fifo;
-    send->publish.fields.delay_secs = send->has_delay ? (uint32_t)e->delay.value : 0;
+    if (e->delay.is_present && !a->is_fifo) {
+        send->publish.uses_default_delay = false;
+        send->publish.fields.delay_secs = (uint32_t)e->delay.value;
+    }
     return true;
 }
 

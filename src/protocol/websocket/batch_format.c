@@ -12,15 +12,16 @@ ws_batch_begin(struct bytes *out, enum ws_batch_kind kind)
 }
 
 static void
-put_confirm(const struct uuid *id, unsigned code, struct bytes *out)
+put_confirm(const struct client_batch_entry *entry, unsigned code, struct bytes *out)
 {
     if (code == 0) {
         uint8_t *at = bytes_extend(out, sizeof(uint16_t) + UUID_SIZE);
         put_u16(at, 0);
-        memcpy(at + sizeof(uint16_t), id->b, UUID_SIZE);
+        memcpy(at + sizeof(uint16_t), entry->id.b, UUID_SIZE);
         return;
     }
-    struct slice reason = slice_from_text(failure_text(code));
+    char text[FAILURE_TEXT_BYTES];
+    struct slice reason = slice_from_text(failure_describe(code, &entry->late, text));
     bytes_put_u16(out, (uint16_t)code);
     bytes_put_u16(out, (uint16_t)reason.size);
     bytes_put_slice(out, reason);
@@ -37,7 +38,7 @@ ws_batch_add_results(const struct request *r, struct bytes *results)
     ws_batch_count(results->data, batch->count);
     for (uint32_t i = 0; i < batch->count; i++) {
         if (has_publishes)
-            put_confirm(&batch->entries[i].id, client_batch_code(r, i), results);
+            put_confirm(&batch->entries[i], client_batch_code(r, i), results);
         else
             bytes_put_u16(results, (uint16_t)client_batch_code(r, i));
     }

@@ -71,6 +71,7 @@ reason_put(const struct request *request, struct bytes *out)
 {
     const struct reply *reply = &request->reply;
     size_t before = out->size;
+    char text[FAILURE_TEXT_BYTES];
     if (request_is_remote(request) && request->admin->remote.text != NULL) {
         bytes_put_slice(out, blob_slice(request->admin->remote.text));
         return;
@@ -117,5 +118,5 @@ reason_put(const struct request *request, struct bytes *out)
         break;
     }
     if (out->size == before)
-        bytes_put_text(out, failure_text(reply->code));
+        bytes_put_text(out, failure_describe(reply->code, &reply->late, text));
 }

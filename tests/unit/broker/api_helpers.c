@@ -89,12 +89,23 @@ fill_send(struct api_send *send, const char *text)
     send->publish.fields.type = 1;
 }
 
+void
+set_send_dedup(struct api_send *send, const char *dedup)
+{
+    struct publish_fields old = send->publish;
+    const struct publish_parts parts = {.body = blob_slice(old.body),
+                                        .dedup = slice_from_text(dedup)};
+    ck_assert(publish_set_parts(&send->publish, &parts));
+    send->publish.fields = old.fields;
+    blob_put(old.body);
+}
+
 struct uuid
 send_text(struct world *w, const char *text, uint32_t delay_secs)
 {
     struct api_request *api_request = demo_request(API_SEND, 1, 1);
     fill_send(&api_request->send[0], text);
-    api_request->send[0].has_delay = true;
+    api_request->send[0].publish.uses_default_delay = false;
     api_request->send[0].publish.fields.delay_secs = delay_secs;
     broker_handle(w->b, &api_request->rpc);
     struct api_request *reply;

@@ -26,6 +26,8 @@ demo_request(enum api_operation verb, uint64_t conn, uint8_t entries);
 
 /* Sets the body of a send entry to text. */
 void fill_send(struct api_send *send, const char *text);
+/* Adds a deduplication id to a send that has a body and no labels. */
+void set_send_dedup(struct api_send *send, const char *dedup);
 
 /* Commits all batches and returns the next completed API request, or NULL. The caller
  * frees it. */

@@ -104,8 +104,9 @@ try_publish(struct world *in, struct publication p)
     send->publish.fields.type = 1;
     send->publish.fields.key_size = p.key == NULL ? 0 : (uint8_t)strlen(p.key);
     send->publish.fields.delay_secs = p.delay_secs;
-    send->priority = p.priority;
-    send->has_delay = true;
+    if (p.priority != 0)
+        send->publish.fields.priority = p.priority;
+    send->publish.uses_default_delay = false;
     unsigned code = await_reply(in, request)->code + request->results[0].code;
     rpc_free(&request->rpc);
     return code;

@@ -64,10 +64,8 @@ tenant_send(struct world *w,
     fill_send(&request->send[0], text);
     mem_free(text);
     request->key = tenant_named(w, id)->key->fields.number;
-    if (dedup != NULL) {
-        request->send[0].dedup_size = (uint8_t)strlen(dedup);
-        memcpy(request->send[0].dedup, dedup, strlen(dedup));
-    }
+    if (dedup != NULL)
+        set_send_dedup(request->send, dedup);
     ck_assert_ptr_nonnull(tenant_submit(w, request));
     unsigned code = request->code + request->results[0].code;
     rpc_free(&request->rpc);

@@ -75,8 +75,9 @@ publish(size_t body_bytes, struct message_fields fields)
     send->publish.fields.type = BODY_TEXT;
     send->publish.fields.key_size = 1;
     send->publish.fields.delay_secs = fields.delay_secs;
-    send->has_delay = true;
-    send->priority = fields.priority;
+    send->publish.uses_default_delay = false;
+    if (fields.priority != 0)
+        send->publish.fields.priority = fields.priority;
     broker_handle(w.b, &request->rpc);
     ck_assert_ptr_eq(await_rpc(), request);
     ck_assert_uint_eq(request->code + request->results[0].code, 0);

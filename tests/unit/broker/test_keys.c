@@ -40,8 +40,9 @@ send_letters(const char *letters, const char *key, uint32_t delay_secs)
         send->publish.body = world_body(body, key);
         send->publish.fields.key_size = (uint8_t)strlen(key);
         send->publish.fields.delay_secs = delay_secs;
-        send->priority = priority;
-        send->has_delay = true;
+        if (priority != 0)
+            send->publish.fields.priority = priority;
+        send->publish.uses_default_delay = false;
         struct api_request *reply = execute(&w, api_request);
         ck_assert_ptr_nonnull(reply);
         ck_assert_uint_eq(reply->code + reply->results[0].code, 0);

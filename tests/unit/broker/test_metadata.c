@@ -245,8 +245,7 @@ is_stored(char key, char id)
     struct api_request *r = demo_request(API_SEND, 9, 1);
     fill_send(r->send, (char[]){'m', key, 0});
     r->send->publish.fields.key_size = 1;
-    r->send->dedup[0] = id;
-    r->send->dedup_size = 1;
+    set_send_dedup(r->send, (char[]){id, 0});
     ck_assert_uint_eq(code_of(r), 0);
     return world_queue(&w)->counts.messages > before;
 }

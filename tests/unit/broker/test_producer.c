@@ -428,7 +428,7 @@ START_TEST(dedup_ids_leave_memory_for_messages)
     ck_assert_uint_eq(publish_with_dedup(0, "c"), FAILURE_NO_MEMORY);
     struct api_request *request = demo_request(API_SEND, 2, 1);
     fill_send(&request->send[0], "x");
-    request->send[0].dedup[request->send[0].dedup_size++] = 'c';
+    set_send_dedup(request->send, "c");
     request = execute(w, request);
     ck_assert_uint_eq(request->results[0].code, FAILURE_NO_MEMORY);
     rpc_free(&request->rpc);

@@ -1,6 +1,7 @@
 /* Tests the quotas max-publish-rate and max-publish-bytes-rate. */
 #include "broker/access.h"
 #include "broker/internal.h"
+#include "broker/publish_rate.h"
 #include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 
@@ -55,8 +56,7 @@ send_batch(const char *id, uint8_t count, const char *dedup)
     request->key = tenant(id)->key->fields.number;
     for (unsigned i = 0; i < count; i++) {
         fill_send(&request->send[i], "0123456789");
-        request->send[i].dedup_size = (uint8_t)strlen(dedup);
-        memcpy(request->send[i].dedup, dedup, strlen(dedup));
+        set_send_dedup(&request->send[i], dedup);
     }
     ck_assert_ptr_nonnull(execute(w, request));
     unsigned code = request->code + request->results[0].code;
@@ -167,6 +167,22 @@ START_TEST(the_usage_is_the_rate_of_the_last_second)
 }
 END_TEST
 
+START_TEST(an_overdraft_is_limited_and_reports_the_time_to_repay_it)
+{
+    struct tenant *t = tenant("SHOP");
+    ck_assert_uint_eq(publish_rate_wait_ms(w->b, t), 0);
+    ck_assert_uint_eq(count_until(RATE_ERROR), 10);
+    ck_assert_uint_eq(publish_rate_admit(w->b, t, 4, 0, true), 0);
+    ck_assert_uint_eq(publish_rate_wait_ms(w->b, t), 500);
+    world_tick(w, 500);
+    ck_assert_uint_eq(count_until(RATE_ERROR), 1);
+    ck_assert_uint_eq(publish_rate_admit(w->b, t, 16383, 0, true), 0);
+    ck_assert_uint_eq(publish_rate_admit(w->b, t, 1, 0, true), 0);
+    ck_assert_uint_eq(publish_rate_admit(w->b, t, 1, 0, true), RATE_ERROR);
+    ck_assert_uint_eq(publish_rate_wait_ms(w->b, t), 60000);
+}
+END_TEST
+
 Suite *
 suite_publish_rate(void)
 {
@@ -181,6 +197,7 @@ suite_publish_rate(void)
     tcase_add_test(tc, a_changed_quota_applies_immediately);
     tcase_add_test(tc, a_new_leader_enforces_the_quota);
     tcase_add_test(tc, the_usage_is_the_rate_of_the_last_second);
+    tcase_add_test(tc, an_overdraft_is_limited_and_reports_the_time_to_repay_it);
     suite_add_tcase(suite, tc);
     return suite;
 }

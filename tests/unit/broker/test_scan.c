@@ -140,8 +140,9 @@ publish(size_t body_bytes, struct message_fields fields)
     send->publish.fields.key_size = 1;
     send->publish.fields.ttl_ms = fields.ttl_ms;
     send->publish.fields.delay_secs = fields.delay_secs;
-    send->has_delay = true;
-    send->priority = fields.priority;
+    send->publish.uses_default_delay = false;
+    if (fields.priority != 0)
+        send->publish.fields.priority = fields.priority;
     call(request);
     ck_assert_uint_eq(request->code + request->results[0].code, 0);
     ids[id_count++] = request->results[0].id;

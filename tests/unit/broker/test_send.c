@@ -29,8 +29,9 @@ send_with_attributes(const char *text, const char *key, const char *attributes)
     send->publish.body = world_body(text, suffix);
     send->publish.fields.type = 1;
     send->publish.fields.key_size = (uint8_t)strlen(key);
-    send->attributes_size = (uint32_t)strlen(attributes);
-    send->attributes_kind = ATTRIBUTES_SQS;
+    send->publish.fields.attributes_size = (uint32_t)strlen(attributes);
+    send->publish.fields.attributes_kind =
+        attributes[0] != '\0' ? ATTRIBUTES_SQS : ATTRIBUTES_NONE;
     struct api_request *reply = execute(&w, api_request);
     ck_assert_uint_eq(reply->code + reply->results[0].code, 0);
     rpc_free(&reply->rpc);
@@ -80,14 +81,15 @@ START_TEST(invalid_fields_are_rejected)
         if (i == 0)
             send->publish.fields.type = 0;
         else if (i == 1)
-            send->priority = MESSAGE_PRIORITIES + 1;
+            send->publish.fields.priority = MESSAGE_PRIORITIES + 1;
         else if (i == 2)
             send->publish.fields.key_size = 4;
         else if (i == 3)
-            send->attributes_size = 2; /* The kind of the attributes is not set. */
+            send->publish.fields.attributes_size =
+                2; /* The kind of the attributes is not set. */
         else
             send->publish.fields.delay_secs = LIMIT_SCHEDULE_SECS + 1;
-        send->has_delay = true;
+        send->publish.uses_default_delay = false;
         struct api_request *reply = execute(&w, api_request);
         ck_assert_uint_eq(reply->results[0].code, FAILURE_INTERNAL);
         rpc_free(&reply->rpc);
@@ -104,8 +106,7 @@ send_with_dedup_id(const char *text, const char *dedup)
     struct api_request *api_request = demo_request(API_SEND, 1, 1);
     struct api_send *send = &api_request->send[0];
     fill_send(send, text);
-    send->dedup_size = (uint8_t)strlen(dedup);
-    memcpy(send->dedup, dedup, send->dedup_size);
+    set_send_dedup(send, dedup);
     struct api_request *reply = execute(&w, api_request);
     ck_assert_uint_eq(reply->code, 0);
     struct uuid id = reply->results[0].id;
@@ -166,8 +167,7 @@ START_TEST(an_uncommitted_dedup_id_is_lost_in_a_failover)
 {
     struct api_request *api_request = demo_request(API_SEND, 1, 1);
     fill_send(&api_request->send[0], "one");
-    api_request->send[0].dedup_size = 1;
-    api_request->send[0].dedup[0] = 'a';
+    set_send_dedup(api_request->send, "a");
     broker_handle(w.b, &api_request->rpc);
     ck_assert_uint_eq(world_queue(&w)->dedups.count, 1);
     world_fail_over(&w);
@@ -203,8 +203,7 @@ START_TEST(a_content_based_dedup_id_requires_content_dedup)
     for (unsigned is_enabled = 0; is_enabled < 2; is_enabled++) {
         struct api_request *api_request = demo_request(API_SEND, 1, 1);
         fill_send(&api_request->send[0], "one");
-        api_request->send[0].dedup_size = 1;
-        api_request->send[0].dedup[0] = 'a';
+        set_send_dedup(api_request->send, "a");
         api_request->send[0].is_body_dedup = true;
         set_setting(&w, SETTING_CONTENT_DEDUP, is_enabled);
         struct api_request *reply = execute(&w, api_request);

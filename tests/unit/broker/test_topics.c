@@ -248,8 +248,7 @@ START_TEST(a_topic_deduplicates_at_every_durability)
         struct api_request *api_request =
             api_request_new(API_SEND, 1, slice_from_text("news"), 1);
         fill_send(&api_request->send[0], "x");
-        api_request->send[0].dedup[0] = 'd';
-        api_request->send[0].dedup_size = 1;
+        set_send_dedup(api_request->send, "d");
         rpc_free(&execute(&n.w, api_request)->rpc);
     }
     ck_assert_str_eq(news_consume(&n), "1");

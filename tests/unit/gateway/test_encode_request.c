@@ -88,6 +88,7 @@ fill_publish(struct publish_fields *p)
         (struct message_fields){1, 0, 2, 3, FORM_SNS, 4, 5, 6, 0, 0, 3, 2, 16, 1, 1, 7};
     ck_assert(publish_set_parts(p, &parts) && p->kind_size > 0 && p->path_size > 0);
     p->has_bad_labels = p->uses_default_durability = p->uses_default_delay = true;
+    p->allows_late_delay = p->may_overdraw = true;
     p->counted_bytes = 400;
 }
 
@@ -326,13 +327,7 @@ fill_queue_fields(struct api_request *api_request)
 static void
 fill_entry(struct api_request *api_request, uint8_t i)
 {
-    static const struct api_send sample = {.attributes_size = 9,
-                                           .attributes_kind = ATTRIBUTES_SQS,
-                                           .priority = 3,
-                                           .has_delay = true,
-                                           .is_body_dedup = true,
-                                           .dedup_size = API_DEDUP_BYTES,
-                                           .dedup = {[API_DEDUP_BYTES - 1] = 'd'}};
+    static const struct api_send sample = {.is_body_dedup = true};
     if (api_request->operation == API_SEND) {
         memcpy(&api_request->send[i], &sample, sizeof sample);
         fill_publish(&api_request->send[i].publish);

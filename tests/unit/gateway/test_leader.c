@@ -451,7 +451,8 @@ fill(struct publish_fields *publish, size_t body_bytes)
     const struct publish_parts parts = {.body = slice_of(long_body, body_bytes),
                                         .key = slice_from_text("key"),
                                         .attributes = slice_from_text("{\"a\":\"b\"}"),
-                                        .dedup = slice_of(&"abc"[body_bytes % 3], 1)};
+                                        .dedup =
+                                            slice_of(&body_bytes, sizeof body_bytes)};
     publish->fields = message_fields_default();
     publish->fields.attributes_kind = ATTRIBUTES_JSON;
     ck_assert(publish_set_parts(publish, &parts));
@@ -464,12 +465,8 @@ START_TEST(a_body_is_not_sent_back_to_its_gateway)
         api_request_new(API_SEND, 2, slice_from_text("demo"), 3);
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
     fill(&r->publish, BODY_BYTES);
-    for (unsigned i = 0; i < 3; i++) {
+    for (unsigned i = 0; i < 3; i++)
         fill(&api_request->send[i].publish, i == 1 ? 1 : BODY_BYTES - 1 - i);
-        api_request->send[i].attributes_size =
-            api_request->send[i].publish.fields.attributes_size;
-        api_request->send[i].attributes_kind = ATTRIBUTES_JSON;
-    }
     memset(rig->bytes, 0, sizeof rig->bytes);
     rig_send(HOME, r);
     rig_send(HOME, api_request);

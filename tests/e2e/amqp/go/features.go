@@ -37,11 +37,12 @@ func drain(sender *amqp.Sender, receiver *amqp.Receiver) {
 func times(sender *amqp.Sender, receiver *amqp.Receiver) {
 	for _, message := range []*amqp.Message{
 		{Value: "later", Annotations: amqp.Annotations{"x-opt-delivery-time": time.Now().Add(time.Hour)}},
-		{Value: "expired", Annotations: amqp.Annotations{"x-opt-delivery-delay": 100}, Header: &amqp.MessageHeader{TTL: time.Millisecond, Priority: 4}},
 		{Value: "soon", Annotations: amqp.Annotations{"x-opt-delivery-delay": 300}},
 	} {
 		expect(nil, sender.Send(ctx, message, nil))
 	}
+	expired := &amqp.Message{Value: "expired", Annotations: amqp.Annotations{"x-opt-delivery-delay": 100}, Header: &amqp.MessageHeader{TTL: time.Millisecond, Priority: 4}}
+	expect(true, sender.Send(ctx, expired, nil) != nil)
 	expect("soon", must(receiver.Receive(ctx, nil)).Value)
 }
 

@@ -48,7 +48,12 @@ class Features {
 
     static void times(JMSContext jms, Queue queue) {
         jms.createProducer().setDeliveryDelay(3_600_000).send(queue, "later");
-        jms.createProducer().setTimeToLive(1).setDeliveryDelay(100).send(queue, "expired");
+        try {
+            jms.createProducer().setTimeToLive(600_000).setDeliveryDelay(3_600_000).send(queue, "expired");
+            expect("rejected", "accepted");
+        } catch (JMSRuntimeException e) {
+            expect(true, e.getMessage().contains("time to live"));
+        }
         jms.createProducer().setTimeToLive(100L * 86_400_000).setDeliveryDelay(300).send(queue, "soon");
         var consumer = jms.createConsumer(queue);
         expect("soon", consumer.receiveBody(String.class, WAIT_MS));

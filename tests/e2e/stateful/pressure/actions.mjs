@@ -94,6 +94,12 @@ export const ACTIONS = {
 
   "publish expiring": ({ fill, random }) => fill(() => ({ ttl: random.between(1000, 20000) })),
 
+  async "publish content-dedup"({ tenant, name, size, count, repeat }) {
+    await tenant.admin("queue declare", { name: name("hashed"), settings: { ...COMMON, "content-dedup": "yes" } });
+    const relay = await (await tenant.amqp()).relay();
+    return repeat(count, (i) => relay.send({ to: name("hashed"), body: data(size - i % 100) }));
+  },
+
   "publish sqs": ({ tenant, queue, size, count, repeat }) => repeat(count, (i) => tenant.sqs("SendMessage", queue, { MessageBody: text(size), MessageGroupId: `k${i}` })),
 
   "publish smq": ({ tenant, queue, size, count, repeat }) =>

@@ -171,10 +171,10 @@ describe_entries(const struct api_request *api_request, struct bytes *out)
             const struct api_send *s = &api_request->send[i];
             bytes_printf(out, " \"%.*s\"", (int)s->publish.body->size,
                          (const char *)s->publish.body->data);
-            if (s->has_delay)
+            if (!s->publish.uses_default_delay)
                 bytes_printf(out, " delay %u", s->publish.fields.delay_secs);
-            if (s->priority != 0)
-                bytes_printf(out, " priority %u", s->priority);
+            if (s->publish.fields.priority != message_fields_default().priority)
+                bytes_printf(out, " priority %u", s->publish.fields.priority);
         }
         if (api_request->operation == API_DELETE ||
             api_request->operation == API_EXTEND)

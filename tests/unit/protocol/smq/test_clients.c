@@ -196,7 +196,7 @@ static const struct {
      "elaySeconds>0</DelaySeconds></Message><Message><MessageBody>Yg==</MessageB"
      "ody><Priority>1</Priority><DelaySeconds>0</DelaySeconds></Message></Messag"
      "es>",
-     "send q \"YQ==\" delay 0 priority 8 \"Yg==\" delay 0 priority 1"},
+     "send q \"YQ==\" delay 0 \"Yg==\" delay 0 priority 1"},
     {"GET /queues/q/messages?numOfMessages=16&waitseconds=5 HTTP/1.1\r\n"
      "User-Agent: Node/v20.20.2 (linux)\r\n"
      "x-mns-version: 2015-06-06\r\n"

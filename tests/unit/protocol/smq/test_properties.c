@@ -36,8 +36,6 @@ stored_message(struct rig *r, const char *xml)
     ck_assert_int_eq(sent->operation, API_SEND);
     struct api_message m = {.body = blob_get(sent->send->publish.body),
                             .fields = sent->send->publish.fields};
-    m.fields.attributes_kind = sent->send->attributes_kind;
-    m.fields.attributes_size = sent->send->attributes_size;
     m.fields.body_size = m.body->size - m.fields.key_size - m.fields.attributes_size;
     rig_reply(r, sent);
     return m;

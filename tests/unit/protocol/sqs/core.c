@@ -73,8 +73,9 @@ static struct core_dedup *
 find_dedup(const struct core *core, struct core_queue *q, const struct api_send *send)
 {
     for (size_t i = 0; i < q->dedup_count; i++)
-        if (strlen(q->dedups[i].id) == send->dedup_size &&
-            memcmp(q->dedups[i].id, send->dedup, send->dedup_size) == 0 &&
+        if (strlen(q->dedups[i].id) == send->publish.dedup_size &&
+            memcmp(q->dedups[i].id, publish_dedup(&send->publish).data,
+                   send->publish.dedup_size) == 0 &&
             q->dedups[i].until_ms > core->now_ms)
             return &q->dedups[i];
     return NULL;
@@ -89,7 +90,7 @@ add_dedup(const struct core *core, struct core_queue *q, const struct core_messa
     *d = (struct core_dedup){.message = m->handle.id,
                              .sequence = m->sequence,
                              .until_ms = core->now_ms + DEDUP_MS};
-    memcpy(d->id, m->send.dedup, m->send.dedup_size);
+    memcpy(d->id, publish_dedup(&m->send.publish).data, m->send.publish.dedup_size);
 }
 
 static void
@@ -107,14 +108,16 @@ send_one(struct core *core,
         api_request->results[at].code = FAILURE_NO_DEDUP;
         return;
     }
-    struct core_dedup *known = send->dedup_size == 0 ? NULL : find_dedup(core, q, send);
+    struct core_dedup *known =
+        send->publish.dedup_size == 0 ? NULL : find_dedup(core, q, send);
     if (known != NULL) {
         api_request->results[at].id = known->message;
         api_request->results[at].sequence = known->sequence;
         return;
     }
-    uint64_t delay = send->has_delay ? send->publish.fields.delay_secs
-                                     : q->info.settings[SETTING_DELAY_SECS];
+    uint64_t delay = !send->publish.uses_default_delay
+                         ? send->publish.fields.delay_secs
+                         : q->info.settings[SETTING_DELAY_SECS];
     struct core_message m = {.send = *send,
                              .sequence = ++core->sequence,
                              .received_ms = core->now_ms,
@@ -124,7 +127,7 @@ send_one(struct core *core,
     core_add_message(q, &m);
     api_request->results[at].id = m.handle.id;
     api_request->results[at].sequence = m.sequence;
-    if (send->dedup_size > 0)
+    if (send->publish.dedup_size > 0)
         add_dedup(core, q, &m);
 }
 
@@ -132,8 +135,8 @@ static struct slice
 key_of(const struct core_message *m)
 {
     const struct publish_fields *p = &m->send.publish;
-    return slice_of(p->body->data + p->body->size - m->send.attributes_size -
-                        p->fields.key_size,
+    return slice_of(p->body->data + p->body->size -
+                        m->send.publish.fields.attributes_size - p->fields.key_size,
                     p->fields.key_size);
 }
 
@@ -193,9 +196,9 @@ lease_message(struct core *core,
         .handle = m->handle,
         .body = blob_get(p->body),
         .fields.body_size =
-            p->body->size - m->send.attributes_size - p->fields.key_size,
-        .fields.attributes_size = m->send.attributes_size,
-        .fields.attributes_kind = m->send.attributes_kind,
+            p->body->size - m->send.publish.fields.attributes_size - p->fields.key_size,
+        .fields.attributes_size = m->send.publish.fields.attributes_size,
+        .fields.attributes_kind = m->send.publish.fields.attributes_kind,
         .fields.key_size = p->fields.key_size,
         .fields.type = p->fields.type,
         .deliveries = m->deliveries,

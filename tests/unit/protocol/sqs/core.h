@@ -21,7 +21,7 @@ struct core_message {
 };
 
 struct core_dedup {
-    char id[API_DEDUP_BYTES + 1];
+    char id[DEDUP_BYTES + 1];
     struct uuid message;
     uint64_t sequence;
     uint64_t until_ms;

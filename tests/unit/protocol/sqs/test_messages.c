@@ -111,7 +111,8 @@ START_TEST(json_and_form_requests_produce_the_same_message)
     ck_assert_slice_eq(blob_slice(m[0].send.publish.body),
                        blob_slice(m[2].send.publish.body));
     ck_assert_uint_eq(m[0].send.publish.fields.delay_secs, 5);
-    ck_assert(m[0].send.has_delay && !m[1].send.has_delay);
+    ck_assert(!m[0].send.publish.uses_default_delay &&
+              m[1].send.publish.uses_default_delay);
     ck_assert_uint_eq(m[0].send.publish.counted_bytes, 23 + 20 + 20 + 17);
     rig_fini(&r);
 }

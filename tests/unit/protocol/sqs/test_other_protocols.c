@@ -31,8 +31,9 @@ put_message(struct rig *r, uint8_t type, const char *wire, const char *attribute
     m.handle.id = uuid7_make(r->core.now_ms, 0, m.sequence);
     m.send.publish.body = blob_copy(slice_of(all.data, all.size));
     m.send.publish.fields.type = type;
-    m.send.attributes_size = (uint32_t)strlen(attributes);
-    m.send.attributes_kind = attributes[0] == '\0' ? ATTRIBUTES_NONE : ATTRIBUTES_JSON;
+    m.send.publish.fields.attributes_size = (uint32_t)strlen(attributes);
+    m.send.publish.fields.attributes_kind =
+        attributes[0] == '\0' ? ATTRIBUTES_NONE : ATTRIBUTES_JSON;
     core_add_message(q, &m);
     bytes_fini(&all);
 }
