@@ -31,7 +31,7 @@ struct backup_info {
     uint64_t time_ms;      /* The backup time, by the source node's clock. */
     uint64_t snapshot_bytes;
     uint32_t snapshot_crc;
-    /* True if the file ends with an archive section (segment_format.h). */
+    /* True if the file has the entire archives (segment_format.h). */
     bool has_archives;
     /* The only queue in the backup, or "" for all queues. */
     char queue[BACKUP_QUEUE_BYTES];

@@ -133,7 +133,7 @@ backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded)
     /* If o->to is set, the caller copies some queues to a new backup file. The original
      * backup may then lack the segments of the queues that are not copied. */
     if (code == EXIT_DONE && o->to == NULL)
-        code = backup_check_backlog(o, &l);
+        code = backup_check_segments(o, &l);
     if (code == EXIT_DONE)
         *ret_loaded = l;
     else

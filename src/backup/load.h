@@ -47,7 +47,7 @@ backup_name(const struct backup_options *o)
 int backup_fail(const struct backup_options *o, int code, const char *format, ...)
     PRINTF_LIKE(3, 4);
 /* Reads the backup file and validates its state and its segments. Unless o->to is
- * set, also requires all backlog segments (backup_check_backlog()). On success,
+ * set, also requires the segments (backup_check_segments()). On success,
  * the caller must release ret_loaded with backup_unload(). Returns EXIT_NOT_FOUND if
  * the file does not exist, and EXIT_FAILED for any other error. */
 int backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded);
@@ -98,8 +98,9 @@ uint32_t backup_first_archive_segment(const struct loaded_backup *l,
                                       const struct queue *q);
 /* Returns the number of bytes of topic q's archive that a restore would recover. */
 uint64_t backup_archive_bytes(const struct loaded_backup *l, const struct queue *q);
-/* Returns EXIT_FAILED if the backup lacks a backlog segment that its state lists. */
-int backup_check_backlog(const struct backup_options *o, const struct loaded_backup *l);
+/* Returns EXIT_FAILED if the backup lacks a backlog segment that its state lists, or an archive
+ * segment that a subscription has yet to read. */
+int backup_check_segments(const struct backup_options *o, const struct loaded_backup *l);
 /* Passes each segment that the state lists for a store to the callback `put`, in the order of
  * their names. The backup must contain all of them. Returns EXIT_FAILED if reading fails. If the
  * callback returns a nonzero value, stops and returns that value. */
@@ -110,6 +111,9 @@ int backup_each_segment(const struct backup_options *o,
                                    const struct listed_segment *s,
                                    struct slice bytes),
                         void *ctx);
+/* Removes the segments that the backup need not contain from the manifests of its topics, and
+ * returns the number of archive segments that remain. */
+uint32_t backup_trim_archives(struct loaded_backup *l);
 /* Copies the backup's segments into the data directory. Removes the segments that the
  * backup lacks from each topic's manifest (its list of archive segments). Returns
  * EXIT_FAILED if reading or writing fails. */

@@ -4,8 +4,8 @@
  *
  * 1. The backlog section contains the backlog segments exactly as the snapshot lists them.
  *    A backup needs it if its snapshot lists any.
- * 2. The optional archive section contains the topic archive segments as the node had them
- *    shortly after it took the snapshot.
+ * 2. The archive section contains the archive segments that a subscription has yet to read, or
+ *    all of them if the file header says so.
  *
  * Both sections have the same layout, which holdfast-files(5) gives. */
 #ifndef HF_BACKUP_SEGMENT_FORMAT_H
@@ -31,10 +31,7 @@ bool backup_section_header_get(const uint8_t in[BACKUP_SECTION_HEADER_BYTES],
                                uint32_t *ret_count) MUST_USE;
 
 /* Decodes a segment header. Returns false if the checksum is wrong or the size is out
- * of range.
- *
- * If the queue number is 0, the segment was dropped from an archive while the backup was
- * being taken, and the caller must skip its data. */
+ * of range. */
 bool backup_segment_header_get(const uint8_t in[BACKUP_SEGMENT_HEADER_BYTES],
                                struct listed_segment *ret_segment) MUST_USE;
 

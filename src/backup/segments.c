@@ -5,6 +5,7 @@
 #include "backup/segment_format.h"
 #include "base/crc32c.h"
 #include "queue/backlog.h"
+#include "queue/subscription.h"
 #include "store/disk/dir.h"
 #include "store/listing.h"
 
@@ -65,11 +66,7 @@ find_listed(const struct reading *r,
 }
 
 /* Verifies the segment that was just read and records its offset. Returns an error text
- * or NULL.
- *
- * The node lists its archive segments after it has taken the backup's snapshot. An
- * archive segment can therefore be longer than the snapshot's manifest states, or be
- * absent from that manifest. */
+ * or NULL. */
 static const char *
 check_segment(struct reading *r, const struct listed_segment *s)
 {
@@ -82,19 +79,12 @@ check_segment(struct reading *r, const struct listed_segment *s)
     if (crc32c(0, r->bytes.data, s->size_bytes) != s->crc) {
         segment_name_format(s->name, file);
         (void)snprintf(r->reason, sizeof r->reason,
-                       r->kind == STORE_BACKLOG
-                           ? "backlog segment %s is corrupt in the backup"
-                           : "segment %s is corrupt in the backup or on the node; run "
-                             "'holdfastctl archive verify'",
-                       file);
+"%s segment %s is corrupt in the backup", store_kind_name(r->kind), file);
         return r->reason;
     }
     if (!find_listed(r, s->name, &wanted))
         return NULL;
-    if (wanted.name.id != s->name.id || wanted.size_bytes > s->size_bytes ||
-        wanted.crc != (wanted.size_bytes == s->size_bytes
-                           ? s->crc
-                           : crc32c(0, r->bytes.data, wanted.size_bytes)))
+    if (wanted.name.id != s->name.id || wanted.size_bytes != s->size_bytes || wanted.crc != s->crc)
         return "this segment does not match the backup's manifest";
     bytes_put(&l->segment_offsets[r->kind], &(struct carried){s->name, l->file_bytes},
               sizeof(struct carried));
@@ -113,7 +103,7 @@ read_section(struct reading *r, uint32_t count)
         if (!backup_segment_header_get(r->bytes.data, &s))
             return "a segment header is corrupt";
         if ((reason = read_next(r, s.size_bytes)) != NULL ||
-            (s.name.queue != 0 && (reason = check_segment(r, &s)) != NULL))
+            (reason = check_segment(r, &s)) != NULL)
             return reason;
     }
     return NULL;
@@ -148,10 +138,7 @@ backup_read_segments(const struct backup_options *o, struct loaded_backup *l)
     struct reading r = {.loaded = l};
     const char *reason = read_sections(&r);
     bytes_fini(&r.bytes);
-    /* The archive section may be missing if a new backup is being extracted from this
-     * one (o->to). holdfastctl runs the extraction before it appends that section. */
-    if (reason == NULL && l->info.has_archives && !l->has_section[STORE_ARCHIVE] &&
-        o->to == NULL)
+    if (reason == NULL && l->info.has_archives && !l->has_section[STORE_ARCHIVE])
         reason = INCOMPLETE;
     return reason == NULL
                ? EXIT_DONE
@@ -178,8 +165,15 @@ find(const struct loaded_backup *l, enum store_kind kind, struct segment_name na
                                 compare_cb);
 }
 
+/* Returns the archive position from which the backup must contain the segments of topic q. */
+static uint64_t
+required_from(const struct loaded_backup *l, const struct queue *q)
+{
+    return l->info.has_archives ? 0 : topic_needed_from(q->topic);
+}
+
 int
-backup_check_backlog(const struct backup_options *o, const struct loaded_backup *l)
+backup_check_segments(const struct backup_options *o, const struct loaded_backup *l)
 {
     LIST_FOREACH (node, &l->state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
@@ -192,12 +186,18 @@ backup_check_backlog(const struct backup_options *o, const struct loaded_backup 
             segments++;
             messages += backlog_message_count(g);
         }
+        uint32_t first = q->topic == NULL ? 0 : backup_first_archive_segment(l, q);
+        uint64_t from = first == 0 ? 0 : required_from(l, q);
+        for (; first > 0 && q->topic->segments[first - 1].start.position >= from; first--) {
+            segments++;
+            messages += q->topic->segments[first - 1].count;
+        }
         if (segments > 0)
             return backup_fail(
                 o, EXIT_FAILED,
-                "%s: the backup is incomplete: it lacks %llu backlog segments "
-                "with %llu messages of queue '%s'",
-                backup_name(o), segments, messages, q->name);
+                "%s: the backup is incomplete: it lacks %llu %s segments "
+                "with %llu messages of %s '%s'",
+                backup_name(o), segments, q->topic != NULL ? "archive" : "backlog", messages, q->topic != NULL ? "topic" : "queue", name_plain_text(q->name));
     }
     return EXIT_DONE;
 }
@@ -289,16 +289,30 @@ write_segment(void *ctx, const struct listed_segment *s, struct slice bytes)
     return check_written(d, st == ST_OK ? d->files.sync(d->files.ctx, s->name) : st);
 }
 
+uint32_t
+backup_trim_archives(struct loaded_backup *l)
+{
+    uint32_t remaining = 0;
+    LIST_FOREACH (node, &l->state->queues) {
+        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (q->topic == NULL)
+            continue;
+        uint64_t from = required_from(l, q);
+        uint32_t count = 0;
+        while (count < q->topic->count && q->topic->segments[count].start.position < from)
+            count++;
+        if (count > 0)
+            topic_trim(l->state, q, count);
+        remaining += q->topic->count;
+    }
+    return remaining;
+}
+
 int
 backup_restore_segments(const struct backup_options *o, struct loaded_backup *l)
 {
     int code = EXIT_DONE;
-    LIST_FOREACH (node, &l->state->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        uint32_t missing = q->topic == NULL ? 0 : backup_first_archive_segment(l, q);
-        if (missing > 0)
-            topic_trim(l->state, q, missing);
-    }
+    (void)backup_trim_archives(l);
     for (enum store_kind kind = 0; kind < STORE_KINDS && code == EXIT_DONE; kind++) {
         struct destination d = {o, kind, store_dir(o->config->data_dir, kind)};
         code = backup_each_segment(o, l, kind, write_segment, &d);

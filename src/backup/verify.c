@@ -76,6 +76,7 @@ struct extractor {
     struct backup_writer writer;
     struct bytes out;
     struct backup_info *info;
+    uint32_t archive_segments;
     int fd;
 };
 
@@ -127,6 +128,14 @@ put_segment(void *ctx, const struct listed_segment *s, struct slice bytes)
 }
 
 static int
+write_section(struct extractor *c, const struct loaded_backup *l, enum store_kind kind, uint32_t count)
+{
+    backup_section_header_put(bytes_extend(&c->out, BACKUP_SECTION_HEADER_BYTES), kind, count);
+    int code = write_out(c);
+    return code == 0 ? backup_each_segment(c->options, l, kind, put_segment, c) : code;
+}
+
+static int
 write_extract(struct extractor *c, const struct loaded_backup *l)
 {
     struct state *s = l->state;
@@ -138,11 +147,10 @@ write_extract(struct extractor *c, const struct loaded_backup *l)
         backup_put_end(&c->writer, &c->out);
         code = write_out(c);
     }
-    if (code == 0 && backlog_file_count(s) > 0) {
-        backup_section_header_put(bytes_extend(&c->out, BACKUP_SECTION_HEADER_BYTES),
-                                  STORE_BACKLOG, (uint32_t)backlog_file_count(s));
-        code = backup_each_segment(c->options, l, STORE_BACKLOG, put_segment, c);
-    }
+    if (code == 0 && backlog_file_count(s) > 0)
+        code = write_section(c, l, STORE_BACKLOG, (uint32_t)backlog_file_count(s));
+    if (code == 0 && (c->archive_segments > 0 || l->info.has_archives))
+        code = write_section(c, l, STORE_ARCHIVE, c->archive_segments);
     if (code == 0 && fsync(c->fd) != 0)
         code = backup_fail(c->options, EXIT_FAILED, "%s: %s", c->options->to,
                            strerror(errno));
@@ -176,13 +184,12 @@ backup_extract(const struct backup_options *options)
         return code;
     code = backup_keep_queue(options, &l);
     if (code == EXIT_DONE)
-        code = backup_check_backlog(options, &l);
+        code = backup_check_segments(options, &l);
     if (code == EXIT_DONE) {
         struct extractor c = {.options = options, .info = &l.info};
         if (options->has_no_secrets)
             drop_secrets(l.state);
-        if (l.has_section[STORE_ARCHIVE])
-            l.info.has_archives = false; /* The source's archives are not copied. */
+        c.archive_segments = backup_trim_archives(&l);
         l.info.snapshot_bytes = 0;
         l.info.snapshot_crc = 0;
         (void)backup_each_chunk(l.state, measure, &l.info);

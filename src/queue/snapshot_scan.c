@@ -1,21 +1,63 @@
-/* Steps through the frames of a snapshot, and decodes only the SNAPSHOT_BACKLOG frames. */
+/* Steps through the frames of a snapshot, and decodes only those that concern segments. */
 #include "queue/snapshot_scan.h"
 
 #include "queue/backlog_internal.h"
 #include "queue/snapshot_format.h"
+#include "queue/subscription.h"
+#include "queue/task.h"
 
-/* An upper bound for the size of an encoded manifest entry without its bitmap. */
-#define FIELDS_MAX_BYTES sizeof(struct backlog_segment)
+/* Returns an upper bound for the size of the fields that the scanner decodes in a frame. */
+static size_t
+fields_max_bytes(uint8_t type)
+{
+    switch (type) {
+    case SNAPSHOT_BACKLOG:
+        return sizeof(struct backlog_segment);
+    case SNAPSHOT_QUEUE:
+        return 2 * sizeof(uint64_t);
+    case SNAPSHOT_SEGMENT:
+        return sizeof(struct archive_segment);
+    case SNAPSHOT_SUBSCRIPTION:
+        return sizeof(struct subscription_fields) + STORED_NAME_BYTES;
+    case SNAPSHOT_TASK:
+        return sizeof(struct queue_task);
+    default:
+        return 0;
+    }
+}
 
 /* Returns how many bytes from the start of the current frame the scanner must collect. */
 static size_t
 wanted_bytes(const struct bytes *frame)
 {
-    if (frame->size < SNAPSHOT_FRAME_HEADER_BYTES || frame->data[0] != SNAPSHOT_BACKLOG)
+    if (frame->size < SNAPSHOT_FRAME_HEADER_BYTES)
         return SNAPSHOT_FRAME_HEADER_BYTES;
-    size_t size = get_u32(frame->data + 1);
     return SNAPSHOT_FRAME_HEADER_BYTES +
-           (size < FIELDS_MAX_BYTES ? size : FIELDS_MAX_BYTES);
+           (size_t)min_u64(get_u32(frame->data + 1), fields_max_bytes(frame->data[0]));
+}
+
+/* The readers are those that topic_needed_from() considers. */
+static void
+scan_archive_frame(struct snapshot_scanner *scanner, uint8_t type, struct reader *r, void *ctx)
+{
+    if (type == SNAPSHOT_QUEUE) {
+        scanner->queue = queue_number_read(r);
+    } else if (type == SNAPSHOT_SEGMENT) {
+        struct archive_segment segment = snapshot_segment_get_fields(r);
+        if (!r->bad)
+            scanner->archive->segment_cb(ctx, scanner->queue, &segment);
+    } else if (type == SNAPSHOT_SUBSCRIPTION) {
+        struct subscription_fields fields;
+        uint64_t topic = queue_number_read(r);
+        subscription_decode(r, RECORD_SUBSCRIPTION_SEEK, &fields);
+        if (!r->bad && fields.position.is_behind)
+            scanner->archive->reader_cb(ctx, topic, fields.position.cursor.position);
+    } else if (type == SNAPSHOT_TASK) {
+        struct queue_task task;
+        task_decode(r, &task);
+        if (!r->bad && task.kind == TASK_REPLAY && task.state == TASK_RUNNING)
+            scanner->archive->reader_cb(ctx, task.topic, task.cursor.position);
+    }
 }
 
 void
@@ -43,6 +85,8 @@ snapshot_scanner_feed(struct snapshot_scanner *scanner,
         scanner->frame_at += SNAPSHOT_FRAME_HEADER_BYTES + (uint64_t)read_u32(&r);
         if (type == SNAPSHOT_BACKLOG && snapshot_backlog_get_fields(&r, &g))
             found_cb(ctx, &g);
+        else if (scanner->archive != NULL)
+            scan_archive_frame(scanner, type, &r, ctx);
         bytes_clear(frame);
     }
 }

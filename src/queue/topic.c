@@ -26,17 +26,18 @@ end_of(const struct archive_segment *segment)
     return segment->start.position + segment->size_bytes;
 }
 
-/* Returns the first segment that ends after position and has a message at or after
- * from_ms, or NULL. */
+/* Returns the first segment that ends after position and has messages at or after
+ * from_ms and `sequence`, or NULL. */
 static const struct archive_segment *
-search(const struct topic *t, uint64_t position, uint64_t from_ms)
+search(const struct topic *t, uint64_t position, uint64_t from_ms, uint64_t sequence)
 {
     uint32_t low = t->first;
     uint32_t high = t->count;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
         if (end_of(&t->segments[middle]) <= position ||
-            t->segments[middle].last_ms < from_ms)
+            t->segments[middle].last_ms < from_ms ||
+ t->segments[middle].start.sequence + t->segments[middle].count <= sequence)
             low = middle + 1;
         else
             high = middle;
@@ -47,15 +48,24 @@ search(const struct topic *t, uint64_t position, uint64_t from_ms)
 const struct archive_segment *
 topic_segment_at(const struct topic *t, uint64_t position)
 {
-    const struct archive_segment *segment = search(t, position, 0);
+    const struct archive_segment *segment = search(t, position, 0, 0);
     return segment != NULL && segment->start.position <= position ? segment : NULL;
 }
 
 struct cursor
 topic_seek(const struct topic *t, uint64_t from_ms)
 {
-    const struct archive_segment *segment = search(t, 0, from_ms);
+    const struct archive_segment *segment = search(t, 0, from_ms, 0);
     return segment == NULL ? t->end : segment->start;
+}
+
+struct cursor
+topic_seek_sequence(const struct topic *t, uint64_t sequence)
+{
+    const struct archive_segment *segment = search(t, 0, 0, sequence);
+    if (segment == NULL)
+        return t->end;
+    return (struct cursor){segment->start.position, max_u64(sequence, segment->start.sequence)};
 }
 
 uint64_t
@@ -392,16 +402,23 @@ snapshot_topic_get(struct state *s, struct queue *q, struct reader *r)
     return is_valid ? ST_OK : ST_CORRUPT;
 }
 
-enum status
-snapshot_segment_get(struct queue *q, struct reader *r)
+struct archive_segment
+snapshot_segment_get_fields(struct reader *r)
 {
-    struct topic *t = q == NULL ? NULL : q->topic;
     struct archive_segment segment = {.start = cursor_decode(r)};
     segment.first_ms = read_u64(r);
     segment.last_ms = read_u64(r);
     segment.count = read_u32(r);
     segment.size_bytes = read_u32(r);
     segment.crc = read_u32(r);
+    return segment;
+}
+
+enum status
+snapshot_segment_get(struct queue *q, struct reader *r)
+{
+    struct topic *t = q == NULL ? NULL : q->topic;
+    struct archive_segment segment = snapshot_segment_get_fields(r);
     segment.charges = charges_decode(r, segment.size_bytes);
     if (t == NULL || !reader_done(r) || segment.start.position != t->end.position ||
         segment.count == 0 || segment.count > segment.size_bytes ||

@@ -79,6 +79,10 @@ const struct archive_segment *topic_segment_at(const struct topic *t,
 /* Returns the start of the first segment with a message accepted at or after from_ms,
  * or t->end if there is none. A from_ms of 0 yields the start of the archive. */
 struct cursor topic_seek(const struct topic *t, uint64_t from_ms);
+/* Returns a cursor for the first archived message with at least this sequence number, or t->end if
+ * there is none. The cursor's position is the start of the message's segment, so its reader must skip
+ * the records with lower sequence numbers. */
+struct cursor topic_seek_sequence(const struct topic *t, uint64_t sequence);
 
 /* Returns the total size of the segments in the manifest. */
 uint64_t topic_archive_bytes(const struct topic *t);
@@ -173,6 +177,9 @@ void snapshot_segment_put(struct bytes *out, const struct archive_segment *segme
  * is NULL or not an empty plain queue, or if the frame is invalid. */
 enum status
 snapshot_topic_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
+
+/* Decodes a segment frame up to its charges. Sets r->bad if the input is truncated. */
+struct archive_segment snapshot_segment_get_fields(struct reader *r);
 
 /* Appends a segment to the manifest of q, the most recently loaded queue. Returns
  * ST_CORRUPT if q is not a topic, or if the segment is invalid or not contiguous. */

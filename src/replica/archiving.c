@@ -54,6 +54,7 @@ post_listing(struct replica *r)
     a->reported = mem_alloc(l->topic_count * sizeof *a->reported);
     a->reported_count = l->topic_count;
     a->reported_next_queue = l->next_queue;
+    a->has_reported_pins = l->is_all_pinned || l->pinned_count > 0;
     memcpy(a->reported, l->topics, l->topic_count * sizeof *a->reported);
     storage_post(&r->stores[STORE_ARCHIVE], a->listing);
     a->listing = NULL;
@@ -76,10 +77,13 @@ begin_listing(struct replica *r, bool is_from_install)
                                             &a->listing->listing);
     a->listing->listing.is_from_install = is_from_install;
     a->listing->listing.is_from_startup = !r->restore.is_open;
+    /* Pinned files must not use the space for which the leader would trim the archives. */
+    const struct store_report *report = &r->stores[STORE_ARCHIVE].status.report;
+    archive_pins_list(r, a->short_since_ms != 0 || report->free_bytes < 2 * report->margin_bytes, &a->listing->listing);
     /* Send the store no new copy of the manifest if nothing has changed. next_queue is
      * compared too, because a topic may have been created and deleted again since the
      * last copy. */
-    if (!is_from_install && !has_changed &&
+    if (!is_from_install && !has_changed && !a->has_reported_pins &&
         a->reported_next_queue == r->state->next_queue) {
         drop_listing(a);
     } else if (r->phase == PHASE_LEADING) {

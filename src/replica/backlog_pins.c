@@ -1,6 +1,7 @@
 /* Keeps the list of pins and of the deletions that they postpone. */
 #include "replica/backlog_pins.h"
 
+#include "queue/topic.h"
 #include "replica/internal.h"
 #include "store/listing.h"
 
@@ -9,6 +10,13 @@ backlog_pin_all(struct replica *r, struct backlog_pin *pin)
 {
     *pin = (struct backlog_pin){.covers_all = true};
     list_push_back(&r->pins.pins, &pin->in_pins);
+}
+
+void
+archive_pin_all(struct replica *r, struct backlog_pin *pin)
+{
+    *pin = (struct backlog_pin){.covers_all = true};
+    list_push_back(&r->pins.archive_pins, &pin->in_pins);
 }
 
 void
@@ -88,9 +96,33 @@ backlog_pins_collect(struct backlog_pins *p,
 }
 
 void
+archive_pins_list(struct replica *r, bool is_full, struct store_listing *listing)
+{
+    struct bytes pinned = {0};
+    LIST_FOREACH (node, &r->pins.archive_pins) {
+        struct backlog_pin *pin = CONTAINER_OF(node, struct backlog_pin, in_pins);
+        listing->is_all_pinned |= pin->covers_all && !is_full;
+        for (size_t i = 0; i < pin->count && !pin->is_revoked; i++) {
+            const struct listed_segment *s = &pin->segments[i];
+            const struct queue *q = state_queue(r->state, s->name.queue);
+            if (q != NULL && topic_segment_at(q->topic, s->name.id) != NULL)
+                continue;
+            pin->is_revoked = is_full;
+            if (!is_full)
+                bytes_put(&pinned, s, sizeof *s);
+        }
+    }
+    listing->pinned = (void *)pinned.data;
+    listing->pinned_count = pinned.size / sizeof *listing->pinned;
+    listed_segments_sort(listing->pinned, listing->pinned_count);
+}
+
+void
 backlog_pins_fini(struct backlog_pins *p)
 {
     LIST_FOREACH_SAFE (node, &p->pins)
+        list_remove(node);
+    LIST_FOREACH_SAFE (node, &p->archive_pins)
         list_remove(node);
     bytes_fini(&p->postponed);
 }

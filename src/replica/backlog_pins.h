@@ -9,6 +9,8 @@
  * node restarted, it could not report the file as removed until it had committed an entry, and the
  * commit may depend on the waiting member.
  *
+ * The same pins keep archive files. The archive store learns of them with each listing.
+ *
  * Pins are not stored. Files that remain after a crash, or when a snapshot from the leader is
  * installed, are deleted like any other file that the manifest does not list. Core thread only. */
 #ifndef HF_REPLICA_BACKLOG_PINS_H
@@ -31,6 +33,9 @@ struct backlog_pin {
 /* Initializes a pin that covers all segments. The caller owns the pin and must release it. */
 void backlog_pin_all(struct replica *r, struct backlog_pin *pin);
 
+/* Works like backlog_pin_all(), for the segments of topic archives. */
+void archive_pin_all(struct replica *r, struct backlog_pin *pin);
+
 /* Makes the pin cover only the given segments, which are sorted by name. The array is borrowed
  * until the pin is narrowed again or released. */
 void backlog_pin_narrow(struct backlog_pin *pin,
@@ -52,6 +57,7 @@ struct postponed_deletion {
 
 struct backlog_pins {
     struct list pins;
+    struct list archive_pins;
     struct bytes postponed; /* An array of struct postponed_deletion, oldest first. */
 };
 
@@ -75,6 +81,10 @@ void backlog_pins_collect(struct backlog_pins *p,
                           bool is_full,
                           void (*remove_cb)(void *ctx, struct segment_name name),
                           void *ctx);
+
+/* Adds the pinned archive segments that the manifest has dropped to the listing. If the disk is
+ * full (is_full), revokes their pins instead. */
+void archive_pins_list(struct replica *r, bool is_full, struct store_listing *listing);
 
 /* Releases all pins and frees the module's memory. */
 void backlog_pins_fini(struct backlog_pins *p);

@@ -85,6 +85,7 @@ void
 paging_open(struct replica *r)
 {
     list_init(&r->pins.pins);
+    list_init(&r->pins.archive_pins);
     (void)connect_state(r);
 }
 

@@ -11,6 +11,7 @@
 #include "base/minmax.h"
 #include "queue/topic.h"
 #include "store/internal.h"
+#include "store/listing.h"
 
 #define CACHE_LINE_BYTES 64
 
@@ -164,13 +165,17 @@ archive_evict(struct segment_store *k, const struct stored_segment *failed)
 
 static void
 drop_between(struct segment_store *k,
+const struct store_listing *listing,
              struct segment_name from,
              struct segment_name before)
 {
     struct stored_segment *s;
-    while ((s = segment_from(k, from)) != NULL &&
-           segment_name_compare(s->listed.name, before) < 0)
-        segment_remove(k, s);
+    while (!listing->is_all_pinned && (s = segment_from(k, from)) != NULL &&
+           segment_name_compare(s->listed.name, before) < 0) {
+        from = (struct segment_name){s->listed.name.queue, s->listed.name.id + 1};
+        if (listed_segments_find(listing->pinned, listing->pinned_count, s->listed.name) == NULL)
+            segment_remove(k, s);
+    }
 }
 
 /* Deletes the segments that the manifest has dropped, and records new sizes and
@@ -183,11 +188,11 @@ list(struct segment_store *k, const struct store_listing *listing)
     k->topics = mem_realloc(k->topics, k->topic_count * sizeof *k->topics);
     for (size_t i = 0; i < listing->topic_count; i++) {
         const struct listed_topic *t = &listing->topics[i];
-        drop_between(k, from, (struct segment_name){t->number, t->start});
+        drop_between(k, listing, from, (struct segment_name){t->number, t->start});
         from.queue = t->number + 1;
         k->topics[i] = *t;
     }
-    drop_between(k, from, (struct segment_name){listing->next_queue, 0});
+    drop_between(k, listing, from, (struct segment_name){listing->next_queue, 0});
     for (size_t i = 0; i < listing->segment_count; i++) {
         const struct listed_segment *s = &listing->segments[i];
         /* A topic's newest segment is always verified, because its file may have a gap

@@ -9,6 +9,7 @@ void
 store_listing_fini(struct store_listing *listing)
 {
     mem_free(listing->topics);
+    mem_free(listing->pinned);
     mem_free(listing->segments);
 }
 

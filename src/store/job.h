@@ -55,6 +55,11 @@ struct store_listing {
     /* Archives only. Topics with this queue number or above were created after this copy
      * of the manifest was made. */
     uint64_t next_queue;
+    /* Archives only. The dropped segments whose files a backup still needs, ordered by name. If
+     * is_all_pinned is true, that may be any segment. */
+    struct listed_segment *pinned;
+    size_t pinned_count;
+    bool is_all_pinned;
     /* True if the listing is from the snapshot with which the node started. */
     bool is_from_startup;
     /* True if this copy of the manifest is from a snapshot that a leader sent. In that

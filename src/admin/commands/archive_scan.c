@@ -4,7 +4,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "queue/subscription.h"
+#include "queue/topic.h"
 #include "replica/storage.h"
 #include "store/disk/dir.h"
 #include "store/listing.h"
@@ -195,24 +195,10 @@ report_progress(struct archive_scan *t, uint64_t now_ms)
 /* --- stages before reading --- */
 
 static bool
-is_bound(const struct state *s, uint64_t queue_number, uint64_t topic_number)
-{
-    const struct queue *q = state_queue(s, queue_number);
-    return q != NULL && subscription_find(state_queue(s, topic_number),
-                                          slice_from_text(q->name)) != NULL;
-}
-
-static bool
 is_in_scope(const struct archive_scan *t, const struct listed_segment *s)
 {
     const struct archive_scope *scope = &t->scope;
-    const struct queue *topic =
-        state_queue(replica_state(t->node->replica), s->name.queue);
-    if (scope->is_overflow_only && topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
-        return false;
     return (scope->topic == 0 || scope->topic == s->name.queue) &&
-           (scope->subscriber == 0 || is_bound(replica_state(t->node->replica),
-                                               scope->subscriber, s->name.queue)) &&
            s->last_ms >= scope->from_ms &&
            (scope->before_ms == 0 ||
             in_manifest(t, s->name)->first_ms < scope->before_ms);

@@ -18,12 +18,8 @@
 /* Selects the segments to scan. */
 struct archive_scope {
     uint64_t topic; /* The topic's queue number, or 0 for all topics. */
-    /* If not 0, a queue number. The scope then includes only the topics to which that
-     * queue is bound. */
-    uint64_t subscriber;
     uint64_t from_ms;      /* The inclusive start of the time range. */
     uint64_t before_ms;    /* The exclusive end, or 0 for no limit. */
-    bool is_overflow_only; /* Selects only overflows (broker/overflow.h). */
 };
 
 enum segment_finding {

@@ -1,4 +1,4 @@
-/* Implements the backup commands, which stream a snapshot of this node and its backlog
+/* Implements the backup commands, which stream a snapshot of this node and its
  * segments to holdfastctl.
  *
  * 1. BACKUP_REQUESTING: The leader records the backup in the audit log, and returns a log
@@ -6,7 +6,8 @@
  * 2. BACKUP_APPLYING: This node waits until it has applied that index.
  * 3. BACKUP_SNAPSHOTTING: This node takes a snapshot, unless its newest one includes the
  *    index.
- * 4. BACKUP_LISTING: A pool thread finds the backlog segments that the snapshot lists.
+ * 4. BACKUP_LISTING: A pool thread finds the backlog segments that the snapshot lists, and
+ *    the archive segments that its subscriptions have yet to read (all with --with-archive).
  * 5. The node streams the snapshot in the format of backup/format.h, and then the segments.
  *
  * The open snapshot file stays readable even if it is deleted. Before step 1, the node
@@ -26,7 +27,6 @@
 #include "base/mem.h"
 #include "base/version.h"
 #include "broker/audit.h"
-#include "broker/fence.h"
 #include "queue/snapshot_scan.h"
 #include "queue/topic.h"
 #include "raft/disk/snapshot_read.h"
@@ -36,19 +36,16 @@
 #include "store/listing.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define APPLY_MS       30000
 #define SNAPSHOT_MS    60000 /* The timeout if a snapshot makes no progress. */
 #define PROGRESS_MS    500
 #define CHUNK_CHUNKS   4
-/* The verb of the command "backup state". It works like "backup stream", but marks the
- * backup as one to which the output of "backup archive" will be appended. */
-#define BEFORE_ARCHIVE "state"
 
 static const char REVOKED[] =
     "the backup was aborted, because this node's disk is full and it had to delete "
-    "backlog "
     "segments that were kept for the backup: free some space, or use another node";
 
 enum backup_stage {
@@ -65,8 +62,9 @@ struct backup_source {
     struct backup_info info;
     bool has_header;
     bool has_end;
-    struct backup_section backlog;
-    struct backlog_pin pin;
+    struct backup_section sections[STORE_KINDS];
+    struct backlog_pin pins[STORE_KINDS];
+    enum store_kind kind; /* The store whose section is being sent. */
     char error[256];
 };
 
@@ -86,17 +84,28 @@ struct backup {
     uint64_t bytes; /* The snapshot's size at the last check. */
     /* The remaining fields belong to the pool thread during BACKUP_LISTING. */
     uv_work_t work;
-    /* True for a backup of a single queue. `queues` then has the numbers of that queue
-     * and its related queues (backup_includes()), and the backup omits the backlog
-     * segments of all other queues. */
+    /* True for a backup of a single queue. `queues` then has the sorted numbers of that queue
+     * and its related queues and topics (backup_includes()), and the backup omits all other segments. */
     bool is_filtered;
-    uint32_t queue_count;
-    uint64_t queues[FENCE_GROUP_MAX];
+    struct bytes queues;
+    bool has_archives; /* True for --with-archive. */
+    /* An array of struct listed_segment. Each name is the topic and position of a reader. */
+    struct bytes readers;
     enum status listed; /* The result of reading the snapshot. */
-    uint64_t lacking;   /* The number of listed segments whose files are too short. */
+    /* For each store, the number of listed segments whose files are too short, and one of them. */
+    uint64_t lacking[STORE_KINDS];
+    struct segment_name lacking_name[STORE_KINDS];
 };
 
 /* --- the stream --- */
+
+/* Returns the size of a store's section, or 0 if the backup has none. */
+static uint64_t
+section_bytes(const struct backup_source *s, enum store_kind kind)
+{
+    bool is_present = s->sections[kind].segments.size > 0 || (kind == STORE_ARCHIVE && s->info.has_archives);
+    return is_present ? backup_section_bytes(&s->sections[kind]) : 0;
+}
 
 static enum status
 fill_cb(void *ctx, struct bytes *out)
@@ -104,8 +113,11 @@ fill_cb(void *ctx, struct bytes *out)
     struct backup_source *s = ctx;
     struct slice chunk;
     if (s->has_end) {
-        if (s->backlog.segments.size > 0)
-            backup_section_fill(&s->backlog, out);
+        size_t count;
+        (void)backup_section_segments(&s->sections[STORE_BACKLOG], &count);
+        s->kind = s->sections[STORE_BACKLOG].at < count ? STORE_BACKLOG : STORE_ARCHIVE;
+        if (s->sections[s->kind].has_header || section_bytes(s, s->kind) > 0)
+            backup_section_fill(&s->sections[s->kind], out);
         return ST_OK;
     }
     if (!s->has_header)
@@ -132,27 +144,28 @@ static const char *
 amend_cb(void *ctx, struct bytes *chunk)
 {
     struct backup_source *s = ctx;
+    const struct backup_section *section = &s->sections[s->kind];
     char file[SEGMENT_FILE_BYTES];
     size_t count;
     const struct listed_segment *segments =
-        backup_section_segments(&s->backlog, &count);
+        backup_section_segments(section, &count);
     (void)chunk;
-    if (s->backlog.at > 0)
-        backlog_pin_narrow(&s->pin, segments + s->backlog.at, count - s->backlog.at);
-    if (!s->backlog.is_damaged)
+    if (section->at > 0)
+        backlog_pin_narrow(&s->pins[s->kind], segments + section->at, count - section->at);
+    if (!section->is_damaged)
         return NULL;
-    struct segment_name name = segments[s->backlog.at - 1].name;
+    struct segment_name name = segments[section->at - 1].name;
     segment_name_format(name, file);
-    if (s->pin.is_revoked) {
+    if (s->pins[s->kind].is_revoked) {
         (void)snprintf(s->error, sizeof s->error, "%s", REVOKED);
     } else {
         (void)snprintf(
             s->error, sizeof s->error,
-            "the backup was aborted, because backlog/%s is missing or corrupt on this "
+            "the backup was aborted, because %s/%s is missing or corrupt on this "
             "node: try again when the node has repaired it, or use another node",
-            file);
+store_kind_name(s->kind), file);
         if (s->node->replica != NULL)
-            storage_mark_suspect(s->node->replica, STORE_BACKLOG, name);
+            storage_mark_suspect(s->node->replica, s->kind, name);
     }
     log_event(LOG_WARN, "backup.aborted", "detail=%s", log_quote(s->error));
     return s->error;
@@ -164,8 +177,10 @@ free_cb(void *ctx)
     struct backup_source *s = ctx;
     if (s == NULL)
         return;
-    backlog_pin_release(&s->pin);
-    bytes_fini(&s->backlog.segments);
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++) {
+        backlog_pin_release(&s->pins[kind]);
+        bytes_fini(&s->sections[kind].segments);
+    }
     disk_snapshot_reader_close(s->snapshot_reader);
     mem_free(s);
 }
@@ -186,14 +201,14 @@ stream_of(struct backup *b)
         .time_ms = b->time_ms,
         .snapshot_bytes = meta->size_bytes,
         .snapshot_crc = meta->crc,
-        .has_archives = strcmp(b->command->argv[1], BEFORE_ARCHIVE) == 0,
+        .has_archives = b->has_archives,
     };
     config_cluster_id(b->node->config, s->info.cluster_id);
     (void)snprintf(s->info.version, sizeof s->info.version, "%s", version_text());
     const struct control_stream_source source = {
         .total_bytes =
             backup_file_bytes(meta->size_bytes) +
-            (s->backlog.segments.size > 0 ? backup_section_bytes(&s->backlog) : 0),
+            section_bytes(s, STORE_BACKLOG) + section_bytes(s, STORE_ARCHIVE),
         .fill_cb = fill_cb,
         .free_cb = free_cb,
         .ctx = s,
@@ -211,34 +226,23 @@ end(struct backup *b)
     struct command *command = b->command;
     b->node->backup = NULL;
     free_cb(b->source);
+    bytes_fini(&b->queues);
+    bytes_fini(&b->readers);
     mem_free(b);
     return command;
-}
-
-/* Returns true if a topic has an overflow (broker/overflow.h). It holds the only copy of undelivered
- * messages, so holdfastctl appends it to every backup. */
-static bool
-has_overflow(const struct state *s)
-{
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (q->topic != NULL && q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 &&
-            topic_archive_bytes(q->topic) > 0)
-            return true;
-    }
-    return false;
 }
 
 static void
 begin_stream(struct backup *b)
 {
     struct json_writer w;
-    size_t count;
-    const struct listed_segment *segments =
-        backup_section_segments(&b->source->backlog, &count);
     const struct rlog_snapshot_meta *meta =
         disk_snapshot_reader_meta(b->source->snapshot_reader);
-    backlog_pin_narrow(&b->source->pin, segments, count);
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++) {
+        size_t count;
+        const struct listed_segment *segments = backup_section_segments(&b->source->sections[kind], &count);
+        backlog_pin_narrow(&b->source->pins[kind], segments, count);
+    }
     b->command->stream = stream_of(b);
     log_event(LOG_INFO, "backup.begun", "index=%llu bytes=%llu",
               (unsigned long long)meta->index,
@@ -249,72 +253,129 @@ begin_stream(struct backup *b)
     json_put_u64(&w, "index", meta->index);
     json_put_u64(&w, "term", meta->term);
     json_put_u64(&w, "time_ms", b->time_ms);
-    if (has_overflow(replica_state(b->node->replica)))
-        json_put_bool(&w, "overflow", true);
     json_object_end(&w);
     command_done(end(b));
+}
+
+static int
+compare_numbers(const void *x, const void *y)
+{
+    uint64_t a = *(const uint64_t *)x;
+    uint64_t b = *(const uint64_t *)y;
+    return (a > b) - (a < b);
+}
+
+static void
+add_segment(struct backup *b, enum store_kind kind, struct listed_segment listed)
+{
+    uint64_t queue = listed.name.queue;
+    size_t count = b->queues.size / sizeof queue;
+    if (!b->is_filtered || (count > 0 && bsearch(&queue, b->queues.data, count, sizeof queue, compare_numbers) != NULL))
+        bytes_put(&b->source->sections[kind].segments, &listed, sizeof listed);
 }
 
 static void
 found_cb(void *ctx, const struct backlog_segment *g)
 {
-    struct backup *b = ctx;
-    struct backup_section *section = &b->source->backlog;
-    const struct listed_segment listed = backlog_listed(g);
-    bool is_wanted = !b->is_filtered;
-    for (size_t i = 0; i < b->queue_count; i++)
-        is_wanted = is_wanted || b->queues[i] == g->queue;
-    if (!is_wanted)
-        return;
-    bytes_put(&section->segments, &listed, sizeof listed);
-    b->lacking +=
-        section->files.size(section->files.ctx, listed.name) < listed.size_bytes;
+    add_segment(ctx, STORE_BACKLOG, backlog_listed(g));
 }
 
-/* Lists the snapshot's backlog segments. Runs on a pool thread. */
+static void
+segment_cb(void *ctx, uint64_t topic, const struct archive_segment *segment)
+{
+    add_segment(ctx, STORE_ARCHIVE, (struct listed_segment){.name = {topic, segment->start.position}, .size_bytes = segment->size_bytes, .crc = segment->crc});
+}
+
+static void
+reader_cb(void *ctx, uint64_t topic, uint64_t position)
+{
+    struct backup *b = ctx;
+    const struct listed_segment reader = {.name = {topic, position}};
+    bytes_put(&b->readers, &reader, sizeof reader);
+}
+
+/* Removes the sorted archive segments that every reader has passed, and returns how many remain. */
+static size_t
+keep_unread(struct backup *b, struct listed_segment *segments, size_t count)
+{
+    struct listed_segment *readers = (void *)b->readers.data;
+    size_t reader_count = b->readers.size / sizeof *readers;
+    size_t kept = 0;
+    listed_segments_sort(readers, reader_count);
+    for (size_t i = 0, at = 0; i < count; i++) {
+        struct segment_name name = segments[i].name;
+        while (at < reader_count && readers[at].name.queue < name.queue)
+            at++;
+        if (at < reader_count && readers[at].name.queue == name.queue &&
+            readers[at].name.id < name.id + segments[i].size_bytes)
+            segments[kept++] = segments[i];
+    }
+    return kept;
+}
+
+/* Sorts and selects the segments of a section, and checks the sizes of their files. */
+static void
+prepare_section(struct backup *b, struct backup_section *section)
+{
+    size_t count;
+    struct listed_segment *segments = backup_section_segments(section, &count);
+    listed_segments_sort(segments, count);
+    if (section->kind == STORE_ARCHIVE && !b->has_archives)
+        count = keep_unread(b, segments, count);
+    section->segments.size = count * sizeof *segments;
+    for (size_t i = 0; i < count; i++)
+        if (section->files.size(section->files.ctx, segments[i].name) < segments[i].size_bytes) {
+            b->lacking[section->kind]++;
+            b->lacking_name[section->kind] = segments[i].name;
+        }
+}
+
+/* Lists the segments of the backup. Runs on a pool thread. */
 static void
 list_cb(uv_work_t *work)
 {
+    static const struct snapshot_archive_callbacks archive = {segment_cb, reader_cb};
     struct backup *b = work->data;
-    struct snapshot_scanner scanner = {0};
+    struct snapshot_scanner scanner = {.archive = &archive};
     struct slice chunk;
-    size_t count;
     while ((b->listed = disk_snapshot_reader_next(b->source->snapshot_reader,
                                                   &chunk)) == ST_OK &&
            chunk.size > 0)
         snapshot_scanner_feed(&scanner, chunk, found_cb, b);
     snapshot_scanner_fini(&scanner);
     disk_snapshot_reader_rewind(b->source->snapshot_reader);
-    struct listed_segment *segments =
-        backup_section_segments(&b->source->backlog, &count);
-    listed_segments_sort(segments, count);
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        prepare_section(b, &b->source->sections[kind]);
 }
 
 static void
 listed_cb(uv_work_t *work, int cancelled)
 {
     struct backup *b = work->data;
-    unsigned long long lacking = b->lacking;
+    enum store_kind kind = b->lacking[STORE_BACKLOG] > 0 ? STORE_BACKLOG : STORE_ARCHIVE;
+    unsigned long long lacking = b->lacking[kind];
     enum status st = b->listed;
     (void)cancelled; /* The work is never cancelled. */
+    if (b->command != NULL && lacking > 0)
+        storage_mark_suspect(b->node->replica, kind, b->lacking_name[kind]);
     if (b->command == NULL)
         (void)end(b);
     else if (st != ST_OK)
         command_fail(end(b), EXIT_FAILED, "cannot read the snapshot: %s",
                      status_name(st));
-    else if (lacking > 0 && b->source->pin.is_revoked)
+    else if (lacking > 0 && b->source->pins[kind].is_revoked)
         command_fail(end(b), EXIT_FAILED, "%s", REVOKED);
     else if (lacking > 0)
         command_fail(
             end(b), EXIT_REFUSED,
-            "this node is missing %llu backlog segments: see 'backlog status', and try "
+            "this node is missing %llu %s segments: see '%s status', and try "
             "again later or on another node",
-            lacking);
+lacking, store_kind_name(kind), store_kind_name(kind));
     else
         begin_stream(b);
 }
 
-/* Selects the queues whose backlog segments are sent in a backup of the queue `name`.
+/* Selects the queues and topics whose segments are sent in a backup of the queue `name`.
  * If that queue does not exist, no queue is selected, and holdfastctl reports the error
  * after the download. */
 static void
@@ -325,9 +386,8 @@ select_queues(struct backup *b, const char *name)
     b->is_filtered = true;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (kept != NULL && q->topic == NULL && backup_includes(s, q, kept) &&
-            b->queue_count < FENCE_GROUP_MAX)
-            b->queues[b->queue_count++] = q->number;
+        if (kept != NULL && backup_includes(s, q, kept))
+            bytes_put(&b->queues, &q->number, sizeof q->number);
     }
 }
 
@@ -470,6 +530,20 @@ position_reply_cb(void *ctx, struct command *reply)
     }
 }
 
+/* Has the leader record the backup in the audit log and check the caller's access key again. */
+static void
+announce(struct backup *b)
+{
+    char node[24];
+    const char *queue = b->command->options.queue;
+    const char *part = b->has_archives ? "archive" : "state";
+    (void)snprintf(node, sizeof node, "%llu", (unsigned long long)b->node->config->node_id);
+    const char *const argv[] = {
+        "backup", "position", part, node, queue != NULL ? "--queue" : NULL,
+        queue,    NULL};
+    command_request_leader(b->command, argv, position_reply_cb, b);
+}
+
 void
 handle_backup_stream(struct command *command)
 {
@@ -486,30 +560,16 @@ handle_backup_stream(struct command *command)
     b->time_ms = node_wall_ms();
     b->source = mem_calloc(1, sizeof *b->source);
     b->source->node = n;
-    b->source->backlog.kind = STORE_BACKLOG;
-    b->source->backlog.files = store_dir(n->config->data_dir, STORE_BACKLOG);
-    backlog_pin_all(n->replica, &b->source->pin);
+    b->has_archives = command->options.has_archive;
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        b->source->sections[kind] = (struct backup_section){.kind = kind, .files = store_dir(n->config->data_dir, kind)};
+    backlog_pin_all(n->replica, &b->source->pins[STORE_BACKLOG]);
+    archive_pin_all(n->replica, &b->source->pins[STORE_ARCHIVE]);
     n->backup = b;
-    backup_announce(command, "state", position_reply_cb, b);
+    announce(b);
 }
 
 /* --- The audit event --- */
-
-void
-backup_announce(const struct command *command,
-                const char *part,
-                void (*done_cb)(void *ctx, struct command *reply),
-                void *ctx)
-{
-    char node[24];
-    const char *queue = command->options.queue;
-    (void)snprintf(node, sizeof node, "%llu",
-                   (unsigned long long)command->node->config->node_id);
-    const char *const argv[] = {
-        "backup", "position", part, node, queue != NULL ? "--queue" : NULL,
-        queue,    NULL};
-    command_request_leader(command, argv, done_cb, ctx);
-}
 
 static void
 reply_position_cb(struct command *command)
@@ -528,13 +588,16 @@ reply_position_cb(struct command *command)
 void
 handle_backup_position(struct command *command)
 {
-    const struct node_event event = {
-        .action = strcmp(command->args[0], "archive") == 0 ? EVENT_ARCHIVE_DOWNLOAD
-                                                           : EVENT_BACKUP,
+    struct broker *broker = replica_broker(command->node->replica);
+    struct node_event event = {
+        .action = EVENT_BACKUP,
         .node = command_integer(command->args[1]),
         .queue = command->options.queue,
     };
+    uint64_t batch = broker_audit_node(broker, &event);
+    event.action = EVENT_ARCHIVE_DOWNLOAD;
+    if (strcmp(command->args[0], "archive") == 0)
+        batch = broker_audit_node(broker, &event);
     command->then_cb = reply_position_cb;
-    command_wait_batch(
-        command, broker_audit_node(replica_broker(command->node->replica), &event));
+    command_wait_batch(command, batch);
 }

@@ -5,7 +5,6 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/archive_scan.c src/admin/commands/archive_scan.h \
 	src/admin/commands/backlog.c \
 	src/admin/commands/backup.c \
-	src/admin/commands/backup_archive.c \
 	src/admin/commands/backup_section.c src/admin/commands/backup_section.h \
 	src/admin/commands/bulk.c src/admin/commands/bulk.h \
 	src/admin/commands/cluster.c \

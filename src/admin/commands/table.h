@@ -33,14 +33,4 @@ void backup_stop(struct node *n);
  * node, which has already been removed. Returns false for any other command. */
 bool members_reply_removed(struct command *command);
 
-/* Has the leader record a download in the audit log before this node sends a part of a
- * backup to the command's caller. The part is "state" or "archive". The leader also
- * checks the caller's access key again. Calls done_cb with the reply of "backup
- * position", possibly before returning. The caller must send no data unless that reply
- * is a success. */
-void backup_announce(const struct command *command,
-                     const char *part,
-                     void (*done_cb)(void *ctx, struct command *reply),
-                     void *ctx);
-
 #endif

@@ -4,7 +4,6 @@
  *
  * `backup -` copies the stream to standard output without verifying it. If the backup must be
  * filtered first, the command creates it in a temporary directory and then copies it. */
-#include "base/json.h"
 #include "base/limits.h"
 #include "ctl/cli/exit.h"
 #include "ctl/cli/progress.h"
@@ -42,8 +41,6 @@ struct download {
     struct bytes buffer; /* Received bytes that are not yet processed. */
     struct control_reply reply;
     struct progress progress;
-    int64_t node; /* The id of the node that replied first, or 0 if it is unknown. */
-    bool has_overflow; /* True if the node has reported a topic with an overflow. */
 };
 
 /* --- reading from the node --- */
@@ -205,32 +202,10 @@ receive_end(struct download *d)
     return CTL_DONE;
 }
 
-/* Checks that the state and the archives come from the same node. One host name may
- * resolve to several nodes, and another node may lack the newest segments. Also sets d->has_overflow. */
 static enum ctl_exit
-check_node(struct download *d)
+download(struct download *d)
 {
-    struct json_object o;
-    int64_t node = 0;
-    json_object_init(&o);
-    (void)json_parse(&o, slice_of(d->reply.json.data, d->reply.json.size));
-    const struct json_member *m = json_find(&o, "node");
-    bool is_known = m != NULL && json_integer(m->value, &node) == ST_OK;
-    d->has_overflow |= json_find(&o, "overflow") != NULL;
-    json_object_fini(&o);
-    if (is_known && d->node != 0 && node != d->node)
-        return ctl_fail(d->o, CTL_FAILED,
-                        "the state came from node %lld but the archives from node "
-                        "%lld: specify a single node in --url",
-                        (long long)d->node, (long long)node);
-    d->node = node;
-    return CTL_DONE;
-}
-
-static enum ctl_exit
-download(struct download *d, const char *const words[2])
-{
-    control_end(&d->call);
+    const char *const words[] = {"backup", "stream"};
     enum ctl_exit code = control_begin(d->o, 2, words, &d->call);
     if (code == CTL_DONE)
         code = read_reply(d);
@@ -240,39 +215,8 @@ download(struct download *d, const char *const words[2])
         return control_print(d->o, &d->reply);
     if (!d->reply.has_stream)
         return ctl_fail(d->o, CTL_FAILED, "cannot parse the node's reply");
-    code = check_node(d);
-    if (code == CTL_DONE)
-        code = receive(d);
+code = receive(d);
     return code == CTL_DONE ? receive_end(d) : code;
-}
-
-static enum ctl_exit
-download_archive_section(struct download *d)
-{
-    ctl_progress_begin(&d->progress, "archives", PROGRESS_BYTES);
-    enum ctl_exit code = download(
-        d, (const char *[]){"backup", d->o->has_archive ? "archive" : "overflow"});
-    ctl_progress_end(&d->progress);
-    return code;
-}
-
-/* Appends the archives to the backup. The file is reopened because filter_backup() may
- * have replaced it. */
-static enum ctl_exit
-download_archives(struct download *d)
-{
-    int locked = d->fd;
-    d->fd = open(d->partial, O_WRONLY | O_APPEND | O_NOFOLLOW | O_CLOEXEC);
-    enum ctl_exit code = d->fd < 0 ? fail_file(d, d->partial) : CTL_DONE;
-    if (code == CTL_DONE) {
-        /* Lock the reopened file. If it was not replaced, this process has locked it
-         * already and the call fails harmlessly. */
-        (void)flock(d->fd, LOCK_EX | LOCK_NB);
-        code = download_archive_section(d);
-        (void)close(d->fd);
-    }
-    d->fd = locked;
-    return code;
 }
 
 /* --- verifying and renaming --- */
@@ -340,8 +284,6 @@ finish(struct download *d)
                                NULL};
     bool is_part = d->o->queue != NULL || d->o->has_no_secrets;
     enum ctl_exit code = is_part ? filter_backup(d) : CTL_DONE;
-    if (code == CTL_DONE && (d->o->has_archive || d->has_overflow))
-        code = download_archives(d);
     if (code != CTL_DONE)
         return code;
     code = daemon_run(d->o, arguments, &out);
@@ -357,14 +299,14 @@ finish(struct download *d)
     return code;
 }
 
-/* With --queue, the node sends the state of all queues but only the backlog segments of that
+/* With --queue, the node sends the state of all queues but only the segments of that
  * queue. filter_backup() removes the other queues afterwards. */
 static enum ctl_exit
 download_state(struct download *d)
 {
     ctl_progress_begin(&d->progress, "backup", PROGRESS_BYTES);
     enum ctl_exit code =
-        download(d, (const char *[]){"backup", d->o->has_archive ? "state" : "stream"});
+        download(d);
     ctl_progress_end(&d->progress);
     return code;
 }
@@ -454,8 +396,6 @@ backup_to_stdout(const struct options *o)
                         "to a file or a pipe, and do not use --json");
     bool is_part = o->queue != NULL || o->has_no_secrets;
     enum ctl_exit code = is_part ? copy_filtered(&d) : download_state(&d);
-    if (code == CTL_DONE && !is_part && (o->has_archive || d.has_overflow))
-        code = download_archive_section(&d);
     download_fini(&d);
     return code;
 }
