@@ -1,6 +1,6 @@
 /* Writes the import stream (queue/import.h) in this order: the header, the messages or the
  * archive, the deduplication ids and producers, and finally the references to other queues
- * and topics.
+ * and topics. The messages that a queue has yet to read from a topic precede that subscription.
  *
  * Messages are written in delivery order by merging sorted sequences. The resident
  * (in-memory) messages are one sequence, and each backlog segment of paged-out messages is
@@ -17,6 +17,7 @@
 #include "queue/metadata_fields.h"
 #include "queue/producer.h"
 #include "queue/subscription.h"
+#include "queue/task.h"
 #include "queue/tenant.h"
 
 #include <errno.h>
@@ -403,57 +404,120 @@ put_producers(struct exporter *e)
     }
 }
 
-/* Returns the time from which the imported subscription must read its topic's archive.
- * The subscription needs every message that the topic accepted at or after that time. A
- * time is exported because a position in this archive would not be valid in the target
- * cluster's archive. If the subscription's next message is missing from the backup,
- * returns the start time of that message's archive segment. */
-static uint64_t
-needed_from_ms(struct exporter *e, const struct subscription *sub)
+/* Returns a frame that describes the subscription's topic, and the next message of the subscription or,
+ * if it is not NULL, of `replay`. */
+static struct import_frame
+frame_of(const struct exporter *e,
+         enum import_frame_type type,
+         const struct subscription *sub,
+         const struct queue_task *replay)
 {
-    const struct subscription_position *position = &sub->fields.position;
     const struct topic *t = sub->topic->topic;
-    struct record_publish publish;
-    /* After the backup was taken, the topic may have accepted more messages in the
-     * millisecond t->last_ms, so the subscription must read that millisecond again.
-     * That is unnecessary if the topic was fenced (closed to clients). */
-    if (!position->is_behind || position->cursor.position == t->end.position)
-        return max_u64(e->state->timestamp_ms,
-                       t->last_ms + (queue_is_fenced(sub->topic) ? 1 : 0));
-    const struct archive_segment *segment =
-        topic_segment_at(t, position->cursor.position);
-    uint64_t from_ms = segment == NULL ? t->since_ms : segment->first_ms;
-    uint64_t offset = segment == NULL ? 0 : archive_offset(e, sub->topic, segment);
-    if (offset != 0 &&
-        read_message(e, STORE_ARCHIVE,
-                     offset + position->cursor.position - segment->start.position)) {
-        struct slice bytes = slice_of(e->scratch.data, e->scratch.size);
-        if (topic_read_message(&bytes, &publish) == ST_OK)
-            from_ms = publish.fields.received_ms;
+    struct import_frame frame = {
+        .type = type,
+        .name = name_of(e, sub->topic->number),
+        .topic = {import_origin_ms(sub->topic), sub->topic->created_ms, t->end.sequence,
+                  t->last_ms, max_u64(e->state->timestamp_ms, t->last_ms + 1)},
+        .sequence = replay != NULL ? replay->cursor.sequence
+                                   : t->end.sequence - subscription_lag(sub),
+    };
+    frame.missed = t->end.sequence - frame.sequence;
+    for (uint32_t i = t->count; i > 0 && frame.missed > 0; i--) {
+        const struct archive_segment *g = &t->segments[i - 1];
+        frame.missed -=
+            min_u64(g->count, excess_u64(g->start.sequence + g->count, frame.sequence));
     }
-    return max_u64(from_ms, position->from_ms);
+    return frame;
 }
 
-/* Writes a subscription, with the time from which it must read the topic's archive
- * after the import.
- *
- * If the subscribed queue is being exported, the subscription reads the messages that
- * the queue has missed. If the topic is being exported, the subscription starts at the
- * end of the archive, because its queue has already received the archived messages.
- * However, a subscription that had fallen behind its topic continues where it
- * stopped. */
+static bool
+read_archived(struct exporter *e, uint64_t offset, struct record_publish *ret_publish)
+{
+    if (e->code != EXIT_DONE || !read_message(e, STORE_ARCHIVE, offset))
+        return false;
+    struct slice bytes = slice_of(e->scratch.data, e->scratch.size);
+    return topic_read_message(&bytes, ret_publish) == ST_OK || fail_read(e, offset);
+}
+
+/* Writes the archived messages that the subscription, or `replay` if it is not NULL, has yet to read, and
+ * returns their number. If is_dry is true, only counts them. A replay omits the messages that the
+ * subscription will deliver anyway. */
+static uint64_t
+put_unread(struct exporter *e,
+           struct subscription *sub,
+           const struct queue_task *replay,
+           bool is_dry)
+{
+    const struct topic *t = sub->topic->topic;
+    struct import_frame frame = frame_of(e, IMPORT_UNREAD, sub, replay);
+    uint64_t end = t->end.sequence - (replay != NULL ? subscription_lag(sub) : 0);
+    uint64_t count = 0;
+    uint64_t steps = 0;
+    struct bytes stored = {0};
+    struct record_publish publish;
+    frame.missed = 0;
+    for (uint32_t i = 0; i < t->count && frame.sequence < end; i++) {
+        const struct archive_segment *g = &t->segments[i];
+        uint64_t offset = archive_offset(e, sub->topic, g);
+        uint64_t before = min_u64(end, g->start.sequence + g->count);
+        frame.missed += excess_u64(g->start.sequence, frame.sequence);
+        frame.sequence = max_u64(frame.sequence, g->start.sequence);
+        for (uint64_t at = g->start.sequence;
+             frame.sequence < before && read_archived(e, offset, &publish); at++) {
+            offset += e->scratch.size;
+            if (at < frame.sequence)
+                continue;
+            bool is_wanted =
+                (replay == NULL || publish.fields.received_ms < replay->before_ms) &&
+                subscription_wants(sub, replay, &publish, &steps);
+            if (is_wanted && !is_dry) {
+                bytes_clear(&stored);
+                subscription_put_copy(&stored, sub, &publish,
+                                      replay != NULL ? e->state->timestamp_ms : 0);
+                frame.message.stored.encoded = slice_of(stored.data, stored.size);
+                put_frame(e, &frame);
+            }
+            count += is_wanted;
+            frame.sequence++;
+        }
+    }
+    bytes_fini(&stored);
+    return count;
+}
+
 static void
 put_binding(struct exporter *e, const struct subscription *sub)
 {
-    struct import_frame frame = {.type = IMPORT_BINDING,
-                                 .name = name_of(e, sub->topic->number),
-                                 .binding = sub->fields};
-    bool is_of_topic = sub->topic == e->queues[0];
-    bool may_catch_up = !is_of_topic || sub->fields.position.is_behind;
-    if (!is_of_topic)
+    struct import_frame frame = frame_of(e, IMPORT_BINDING, sub, NULL);
+    frame.binding = sub->fields;
+    if (sub->topic != e->queues[0])
         frame.binding.queue = slice_from_text(e->names[0]);
-    frame.binding.position.from_ms = may_catch_up ? needed_from_ms(e, sub) : 0;
     put_frame(e, &frame);
+}
+
+/* Writes the exported queue's subscriptions and its replay, each after its unread messages. Returns the
+ * number of those messages. If is_dry is true, only counts them. */
+static uint64_t
+put_readers(struct exporter *e, bool is_dry)
+{
+    const struct queue *q = e->queues[0];
+    const struct queue_task *replay = task_running(q, TASK_REPLAY);
+    struct subscription *sub =
+        subscription_first_of(e->state, slice_from_text(q->name));
+    uint64_t count = 0;
+    for (; sub != NULL && q->topic == NULL; sub = subscription_next_of(sub)) {
+        count += put_unread(e, sub, NULL, is_dry);
+        if (!is_dry)
+            put_binding(e, sub);
+    }
+    if (replay == NULL || (sub = subscription_of_task(e->state, q, replay)) == NULL)
+        return count;
+    count += put_unread(e, sub, replay, is_dry);
+    struct import_frame frame = frame_of(e, IMPORT_REPLAY, sub, replay);
+    frame.replay = *replay;
+    if (!is_dry)
+        put_frame(e, &frame);
+    return count;
 }
 
 /* Writes the subscriptions of the exported queue or topic, and the names of the queues
@@ -467,10 +531,7 @@ put_references(struct exporter *e)
     bool has_subscriptions = q->topic != NULL && !is_renamed(e);
     for (uint32_t i = 0; has_subscriptions && i < q->topic->subscription_count; i++)
         put_binding(e, q->topic->subscriptions[i]);
-    for (const struct subscription *sub =
-             subscription_first_of(e->state, slice_from_text(q->name));
-         sub != NULL; sub = subscription_next_of(sub))
-        put_binding(e, sub);
+    (void)put_readers(e, false);
     LIST_FOREACH (node, &e->state->queues) {
         const struct queue *source = CONTAINER_OF(node, struct queue, in_state);
         if (queue_dead_target(e->state, source) == q && !is_renamed(e))
@@ -521,6 +582,8 @@ put_header(struct exporter *e)
     header.source = slice_of(source.data, source.size);
     for (uint8_t i = 0; i < header.count; i++)
         describe(e, i, &header.queues[i]);
+    header.origin_ms = e->queues[0]->topic != NULL ? import_origin_ms(e->queues[0]) : 0;
+    header.queues[0].messages += put_readers(e, true);
     import_header_put(&e->out, &header);
     flush(e);
     bytes_fini(&source);

@@ -100,7 +100,8 @@ uint32_t backup_first_archive_segment(const struct loaded_backup *l,
 uint64_t backup_archive_bytes(const struct loaded_backup *l, const struct queue *q);
 /* Returns EXIT_FAILED if the backup lacks a backlog segment that its state lists, or an archive
  * segment that a subscription has yet to read. */
-int backup_check_segments(const struct backup_options *o, const struct loaded_backup *l);
+int backup_check_segments(const struct backup_options *o,
+                          const struct loaded_backup *l);
 /* Passes each segment that the state lists for a store to the callback `put`, in the order of
  * their names. The backup must contain all of them. Returns EXIT_FAILED if reading fails. If the
  * callback returns a nonzero value, stops and returns that value. */

@@ -79,12 +79,14 @@ check_segment(struct reading *r, const struct listed_segment *s)
     if (crc32c(0, r->bytes.data, s->size_bytes) != s->crc) {
         segment_name_format(s->name, file);
         (void)snprintf(r->reason, sizeof r->reason,
-"%s segment %s is corrupt in the backup", store_kind_name(r->kind), file);
+                       "%s segment %s is corrupt in the backup",
+                       store_kind_name(r->kind), file);
         return r->reason;
     }
     if (!find_listed(r, s->name, &wanted))
         return NULL;
-    if (wanted.name.id != s->name.id || wanted.size_bytes != s->size_bytes || wanted.crc != s->crc)
+    if (wanted.name.id != s->name.id || wanted.size_bytes != s->size_bytes ||
+        wanted.crc != s->crc)
         return "this segment does not match the backup's manifest";
     bytes_put(&l->segment_offsets[r->kind], &(struct carried){s->name, l->file_bytes},
               sizeof(struct carried));
@@ -188,7 +190,8 @@ backup_check_segments(const struct backup_options *o, const struct loaded_backup
         }
         uint32_t first = q->topic == NULL ? 0 : backup_first_archive_segment(l, q);
         uint64_t from = first == 0 ? 0 : required_from(l, q);
-        for (; first > 0 && q->topic->segments[first - 1].start.position >= from; first--) {
+        for (; first > 0 && q->topic->segments[first - 1].start.position >= from;
+             first--) {
             segments++;
             messages += q->topic->segments[first - 1].count;
         }
@@ -197,7 +200,9 @@ backup_check_segments(const struct backup_options *o, const struct loaded_backup
                 o, EXIT_FAILED,
                 "%s: the backup is incomplete: it lacks %llu %s segments "
                 "with %llu messages of %s '%s'",
-                backup_name(o), segments, q->topic != NULL ? "archive" : "backlog", messages, q->topic != NULL ? "topic" : "queue", name_plain_text(q->name));
+                backup_name(o), segments, q->topic != NULL ? "archive" : "backlog",
+                messages, q->topic != NULL ? "topic" : "queue",
+                name_plain_text(q->name));
     }
     return EXIT_DONE;
 }
@@ -299,7 +304,8 @@ backup_trim_archives(struct loaded_backup *l)
             continue;
         uint64_t from = required_from(l, q);
         uint32_t count = 0;
-        while (count < q->topic->count && q->topic->segments[count].start.position < from)
+        while (count < q->topic->count &&
+               q->topic->segments[count].start.position < from)
             count++;
         if (count > 0)
             topic_trim(l->state, q, count);

@@ -128,9 +128,13 @@ put_segment(void *ctx, const struct listed_segment *s, struct slice bytes)
 }
 
 static int
-write_section(struct extractor *c, const struct loaded_backup *l, enum store_kind kind, uint32_t count)
+write_section(struct extractor *c,
+              const struct loaded_backup *l,
+              enum store_kind kind,
+              uint32_t count)
 {
-    backup_section_header_put(bytes_extend(&c->out, BACKUP_SECTION_HEADER_BYTES), kind, count);
+    backup_section_header_put(bytes_extend(&c->out, BACKUP_SECTION_HEADER_BYTES), kind,
+                              count);
     int code = write_out(c);
     return code == 0 ? backup_each_segment(c->options, l, kind, put_segment, c) : code;
 }

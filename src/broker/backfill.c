@@ -21,7 +21,6 @@
 #include "broker/internal.h"
 #include "broker/overflow.h"
 #include "broker/storage_quota.h"
-#include "broker/subscriber.h"
 #include "broker/subscription_budget.h"
 #include "broker/task.h"
 #include "queue/backlog.h"
@@ -339,7 +338,6 @@ struct step {
     bool is_dry;
     /* True if the subscription has enough free capacity to justify an archive read. */
     bool may_read;
-    uint64_t from_ms;
     struct capacity capacity;
     uint64_t admitted_bytes; /* The memory that remains for the step's messages. */
     struct cursor cursor;
@@ -392,54 +390,18 @@ filter_wait_ms(const struct backfill *f, const struct step *step)
                                step->b->clock.mono_ms);
 }
 
-/* A filter that exceeds its work limit lets the message pass, because the message has already
- * been accepted. */
-static bool
-passes_filter(struct backfill *f,
-              const struct step *step,
-              const struct record_publish *publish)
-{
-    struct subscription *sub = step->sub;
-    if (sub->fields.options.language == FILTER_NONE)
-        return true;
-    struct envelope envelope = envelope_read(publish->envelope);
-    if (subscriber_rejects_container(sub, &envelope.container))
-        return false;
-    struct message_source source = {
-        .kind = envelope.labels.kind,
-        .subject = envelope.labels.subject,
-        .body = publish->body,
-        .attributes = publish->attributes,
-        .body_type = publish->fields.type,
-        .attributes_kind = publish->fields.attributes_kind,
-        .key = publish->key,
-        .received_ms = publish->fields.received_ms,
-        .priority = publish->fields.priority,
-        .durability = publish->fields.durability,
-    };
-    struct filter_view view;
-    filter_view_init(&view, source);
-    bool passes = predicate_matches(subscription_predicate(sub), &view);
-    filter_pace_charge(&f->lq->queue->tenant->archive_filter_pace_ns,
-                       step->b->clock.mono_ms, view.steps);
-    work_charge(step->b, view.steps);
-    filter_view_fini(&view);
-    return passes;
-}
-
 static bool
 is_wanted(struct backfill *f,
           const struct step *step,
           const struct record_publish *publish)
 {
-    const struct queue_task *task = step->task;
-    if (topic_is_placeholder(publish))
-        return false;
-    if (task != NULL && task->key_size > 0 &&
-        !slice_equal(publish->key, slice_of(task->key, task->key_size)))
-        return false;
-    return publish->fields.received_ms >= step->from_ms &&
-           passes_filter(f, step, publish);
+    uint64_t steps = 0;
+    bool wants = subscription_wants(step->sub, step->task, publish, &steps);
+    if (steps > 0)
+        filter_pace_charge(&f->lq->queue->tenant->archive_filter_pace_ns,
+                           step->b->clock.mono_ms, steps);
+    work_charge(step->b, steps);
+    return wants;
 }
 
 /* Adds a message to the step. Returns false if the subscription cannot accept it
@@ -498,18 +460,21 @@ scan(struct backfill *f, struct step *step, struct slice bytes)
             f->need_bytes = RECORD_HEADER_BYTES + get_u32(bytes.data + 1);
         if (status != ST_OK)
             return status;
+        /* The cursor's position may precede its message (topic_seek_sequence()). */
+        uint64_t sequence = envelope_read(publish.envelope).sequence;
+        bool is_next = sequence == step->cursor.sequence;
         if (publish.location.segment + publish.location.offset !=
                 step->cursor.position ||
-            envelope_read(publish.envelope).sequence != step->cursor.sequence ||
-            !record_publish_is_intact(&publish))
+            sequence > step->cursor.sequence || !record_publish_is_intact(&publish))
             return ST_CORRUPT;
         step->is_past =
             step->task != NULL && publish.fields.received_ms >= step->task->before_ms;
         if (step->is_past || filter_wait_ms(f, step) > 0 ||
-            (is_wanted(f, step, &publish) && !add_message(f, step, &publish)))
+            (is_next && is_wanted(f, step, &publish) &&
+             !add_message(f, step, &publish)))
             return ST_FULL;
         step->cursor.position += publish.encoded.size;
-        step->cursor.sequence++;
+        step->cursor.sequence += is_next;
         work_charge(step->b,
                     WORK_DECISION_STEPS + publish.encoded.size / (8 * WORK_STEP_BYTES));
         f->need_bytes = 0;
@@ -650,7 +615,8 @@ next_retained(const struct topic *t, struct cursor cursor)
     const struct archive_segment *segment = topic_segment_at(t, cursor.position);
     if (segment == NULL)
         return cursor.position >= t->end.position ? t->end : topic_seek(t, 0);
-    return segment->start.position == cursor.position ? segment->start : cursor;
+    cursor.sequence = max_u64(cursor.sequence, segment->start.sequence);
+    return cursor;
 }
 
 struct backfill_result
@@ -680,7 +646,6 @@ backfill_replay(struct broker *b,
         .sub = sub,
         .task = task,
         .is_dry = task->kind == TASK_DRY_REPLAY,
-        .from_ms = task->from_ms,
         /* A replay fills at most half of the subscription. The rest is for new
          * messages. */
         .capacity = capacity_of(b, sub, 2),
@@ -786,12 +751,16 @@ catch_up_step(struct broker *b, struct catch_up *catch_up)
     struct subscription *sub = subscription_find(state_queue(b->state, f->topic),
                                                  slice_from_text(f->lq->queue->name));
     assert(sub != NULL && "deleting a subscription must end its catch-up");
+    /* An import compares its messages with the cursor, which therefore must not move. */
+    if (queue_is_importing(f->lq->queue)) {
+        timer_set(b, f->timer, b->clock.time_ms + AGAIN_MAX_MS);
+        return;
+    }
     const struct topic *t = sub->topic->topic;
     struct subscription_position position = sub->fields.position;
     struct step step = {
         .sub = sub,
         .may_read = subscription_may_catch_up(b, sub),
-        .from_ms = position.from_ms,
         .capacity = capacity_of(b, sub, 4),
         .cursor = next_retained(t, position.cursor),
     };

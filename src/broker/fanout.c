@@ -411,6 +411,8 @@ fanout_trim(struct broker *b, struct leader_queue *lq)
     struct queue *q = lq->queue;
     const struct topic *t = q->topic;
     bool is_overflow = q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0;
+    if (is_overflow && queue_is_importing(q))
+        return; /* The subscribers that need the overflow are imported after it. */
     /* overflow_trim() limits the size of an overflow. */
     uint64_t max_bytes =
         is_overflow ? UINT64_MAX : q->settings[SETTING_ARCHIVE_MAX_BYTES];

@@ -10,12 +10,14 @@
 #include "broker/audit.h"
 #include "broker/dead_letters.h"
 #include "broker/delay.h"
+#include "broker/import_position.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/metadata.h"
 #include "broker/operate.h"
 #include "broker/producer.h"
 #include "broker/storage_quota.h"
+#include "broker/task.h"
 #include "broker/topics.h"
 #include "queue/digest.h"
 #include "queue/producer.h"
@@ -59,29 +61,19 @@ struct import {
 
 /* --- Tasks --- */
 
-static const struct queue_task *
-find_task(const struct queue *q)
-{
-    const struct queue_task *task;
-    for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++)
-        if (task->kind == TASK_IMPORT)
-            break;
-    return task;
-}
-
 /* Fills x with the queues and tasks of the import that created q. Returns false if no
  * import created q, or if q is the dead-letter queue of a dedicated queue
  * (queue/subscription.h). */
 static bool
 load_import(struct import *x, struct queue *q)
 {
-    if (find_task(q) == NULL || queue_of_dlq(x->b->state, q) != NULL)
+    if (import_task_of(q) == NULL || queue_of_dlq(x->b->state, q) != NULL)
         return false;
     struct queue *dlq = dead_letters_queue(x->b->state, q);
     x->queues[0] = q;
-    x->queues[1] = dlq != NULL && find_task(dlq) != NULL ? dlq : NULL;
+    x->queues[1] = dlq != NULL && import_task_of(dlq) != NULL ? dlq : NULL;
     for (int i = 0; i < 2 && x->queues[i] != NULL; i++)
-        x->tasks[i] = *find_task(x->queues[i]);
+        x->tasks[i] = *import_task_of(x->queues[i]);
     return true;
 }
 
@@ -293,6 +285,7 @@ begin_queue(struct import *x,
                                           .started_ms = b->clock.time_ms,
                                           .total = from->messages,
                                           .cursor.sequence = fingerprint};
+    x->tasks[index].import = (struct task_import){.origin_ms = header->origin_ms};
     if (x->move != NULL)
         memcpy(x->tasks[index].id.b, x->move->b, IMPORT_MOVE_ID_BYTES);
     store_task(b, q, &x->tasks[index]);
@@ -456,6 +449,9 @@ set_position(struct import *x, const struct record_topic_position *position)
     propose(x->b, &(struct record){.type = RECORD_TOPIC_POSITION,
                                    .queue = q->number,
                                    .position = *position});
+    /* add_binding() reads this time from the state. */
+    x->tasks[0].import.last_ms = position->last_ms;
+    store_task(x->b, q, &x->tasks[0]);
     return 0;
 }
 
@@ -485,7 +481,10 @@ add_archived(struct import *x, const struct record_publish *archived)
     publish->fields.account = q->tenant->account;
     publish->dedup = slice_of(NULL, 0);
     publish->producer = (struct producer_sequence){0};
-    publish->location = topic_next_location(q, publish->fields.received_ms);
+    /* Without an archive, the messages are the topic's overflow (broker/overflow.h). */
+    uint64_t max_bytes = q->settings[SETTING_ARCHIVE_MAX_BYTES];
+    publish->location = topic_next_location_within(
+        t, max_bytes > 0 ? max_bytes : UINT64_MAX, publish->fields.received_ms);
     batch_begin(b, true);
     publish->encoded = batch_add(b, leader_queue_of(q), &record);
     topic_publish(b->state, q, publish, NULL, NULL);
@@ -506,6 +505,125 @@ awaits_archive(const struct queue *topic)
     return task != NULL && (task->cursor.position == 0 || task->moved < task->total);
 }
 
+/* Handles an IMPORT_UNREAD frame, as broker/import_position.h describes. */
+static unsigned
+add_unread(struct import *x, const struct import_frame *frame)
+{
+    struct queue_task *task = &x->tasks[0];
+    const struct queue *topic = state_queue_by_name(x->b->state, frame->name);
+    if (x->queues[0]->topic != NULL || task->moved == task->total)
+        return FAILURE_IMPORT_DATA;
+    if (awaits_archive(topic))
+        return FAILURE_NOT_NOW;
+    if (task->import.skipped_from == 0 &&
+        import_can_read_later(x->queues[0], topic, frame)) {
+        task->import.skipped_from = frame->sequence;
+        task->import.missed = frame->missed;
+    }
+    if (task->import.skipped_from == 0)
+        return add_message(x, frame);
+    task->total--;
+    return 0;
+}
+
+/* The next message of an imported subscription, and the number of earlier ones that it has lost. */
+struct resumption {
+    uint64_t sequence;
+    uint64_t missed;
+};
+
+/* Returns where a subscription of the imported queue continues. */
+static struct resumption
+resume_in_queue(struct import *x, const struct import_frame *frame)
+{
+    struct task_import *import = &x->tasks[0].import;
+    struct resumption at = {import->skipped_from, import->missed};
+    import->skipped_from = import->missed = 0;
+    return at.sequence != 0
+               ? at
+               : (struct resumption){frame->topic.end_sequence, frame->missed};
+}
+
+/* Returns where a subscription to the imported topic continues. q is its queue, or NULL. */
+static struct resumption
+resume_in_topic(struct import *x,
+                const struct import_frame *frame,
+                const struct queue *q)
+{
+    struct resumption at = {frame->sequence, 0};
+    if (q == NULL || import_task_of(q) == NULL)
+        return at;
+    struct queue_task task = *import_task_of(q);
+    uint64_t sequence = import_bookmark_take(&task.import, frame);
+    if (sequence == 0)
+        return at;
+    store_task(x->b, q, &task);
+    return (struct resumption){sequence, sequence > at.sequence ? frame->missed : 0};
+}
+
+/* Tells the operator about `count` messages of the frame's subscription, unless there are none. */
+static void
+note_messages(struct import *x,
+              const struct import_frame *frame,
+              const char *verb,
+              uint64_t count,
+              const char *reason)
+{
+    struct slice queue = frame->binding.queue;
+    struct slice topic = name_plain(frame->name);
+    if (count > 0)
+        bytes_printf(&x->progress->notes,
+                     "the queue '%.*s' %s %llu messages of the topic '%.*s'%s\n",
+                     (int)queue.size, (const char *)queue.data, verb,
+                     (unsigned long long)count, (int)topic.size,
+                     (const char *)topic.data, reason);
+}
+
+/* Moves the frame's subscription to its next message, and counts and reports what it has missed. A
+ * subscription that existed before (is_new is false) never moves backwards. `topic` may be NULL. */
+static void
+place_binding(struct import *x,
+              const struct import_frame *frame,
+              const struct queue *topic,
+              bool is_new)
+{
+    const struct subscription *sub = subscription_find(topic, frame->binding.queue);
+    bool is_of_topic = topic == x->queues[0];
+    if (is_of_topic && !is_new)
+        return;
+    struct resumption at =
+        is_of_topic ? resume_in_topic(x, frame, sub->queue) : resume_in_queue(x, frame);
+    if (sub == NULL) {
+        note_messages(x, frame, "lacks up to",
+                      excess_u64(frame->topic.end_sequence, at.sequence),
+                      ": delete the queue and restore it again when it can be bound");
+        if (at.sequence > frame->sequence &&
+            !import_bookmark_set(&x->tasks[0].import, frame, at.sequence))
+            note_messages(x, frame, "will again receive up to",
+                          at.sequence - frame->sequence, " if you restore that topic");
+    } else {
+        struct subscription_position old = sub->fields.position;
+        struct subscription_position position =
+            import_position(topic, frame, at.sequence);
+        bool continues = import_topic_continues(topic, &frame->topic);
+        uint64_t next = (old.is_behind ? old.cursor : topic->topic->end).sequence;
+        if (!is_new && (!continues || next >= at.sequence)) {
+            note_messages(
+                x, frame, "does not get up to", continues ? next - at.sequence : 0,
+                ", which its existing subscription has passed since the backup");
+            position = old;
+        } else {
+            at.missed += continues ? position.missed
+                                   : excess_u64(frame->topic.end_sequence, at.sequence);
+        }
+        position.missed = min_u64(old.missed + at.missed, RECORD_NUMBER_LIMIT / 2);
+        subscription_move(x->b, sub, &position, true);
+        note_messages(x, frame, "has yet to read", subscription_lag(sub), "");
+    }
+    note_messages(x, frame, "has missed", at.missed,
+                  ", which are neither in the backup nor in the archive");
+}
+
 /* Handles an IMPORT_BINDING frame, which subscribes a queue to a topic. If the queue or the
  * topic is missing, or the topic rejects the subscription, skips the frame and adds a note
  * for the operator. Returns FAILURE_NOT_NOW if the subscription must wait for the import of
@@ -523,7 +641,9 @@ add_binding(struct import *x, const struct import_frame *frame)
     const struct queue *to = state_queue_by_name(x->b->state, frame->name);
     if (to != q && awaits_archive(to))
         return FAILURE_NOT_NOW;
-    unsigned code = topics_import_binding(x->b, to, &frame->binding);
+    struct subscription_fields fields = frame->binding;
+    fields.position = (struct subscription_position){.missed = fields.position.missed};
+    unsigned code = topics_import_binding(x->b, to, &fields);
     if (code == FAILURE_NO_MEMORY || code == FAILURE_MEMORY_SHARE ||
         code == FAILURE_NO_DISK_SPACE)
         return code;
@@ -532,6 +652,39 @@ add_binding(struct import *x, const struct import_frame *frame)
                      "the queue '%.*s' is not bound to the topic '%.*s': %s\n",
                      (int)queue.size, (const char *)queue.data, (int)topic.size,
                      (const char *)topic.data, failure_text(code));
+    place_binding(x, frame, to, code == 0);
+    return 0;
+}
+
+/* Handles an IMPORT_REPLAY frame. The replay continues with the messages that the import has skipped.
+ * It then belongs to the operator, because credentials differ between clusters. */
+static unsigned
+add_replay(struct import *x, const struct import_frame *frame)
+{
+    const struct queue *q = x->queues[0];
+    const struct queue *topic = state_queue_by_name(x->b->state, frame->name);
+    if (q->topic != NULL || task_running(q, TASK_REPLAY) != NULL)
+        return FAILURE_IMPORT_DATA;
+    struct resumption at = resume_in_queue(x, frame);
+    uint64_t left = excess_u64(frame->topic.end_sequence, at.sequence);
+    if (left > 0 && import_topic_continues(topic, &frame->topic) &&
+        subscription_find(topic, slice_from_text(q->name)) != NULL) {
+        struct queue_task task = frame->replay;
+        task.id = clock_session_id(&x->b->clock);
+        task.credential = (struct credential){0};
+        task.started_ms = x->b->clock.time_ms;
+        task.before_ms = min_u64(task.before_ms, topic->topic->last_ms + 1);
+        task.topic = topic->number;
+        task.cursor = topic_seek_sequence(topic->topic, at.sequence);
+        task.moved = 0;
+        task.total = topic->topic->end.sequence - task.cursor.sequence;
+        task_resume_replay(x->b, q, &task);
+        left = task.cursor.sequence - at.sequence;
+    }
+    if (at.missed + left > 0)
+        bytes_printf(&x->progress->notes,
+                     "the replay into the queue '%s' has missed up to %llu messages\n",
+                     q->name, (unsigned long long)(at.missed + left));
     return 0;
 }
 
@@ -575,6 +728,10 @@ add_frame(struct import *x, const struct import_frame *frame)
         return add_archived(x, &frame->archived);
     case IMPORT_BINDING:
         return add_binding(x, frame);
+    case IMPORT_UNREAD:
+        return add_unread(x, frame);
+    case IMPORT_REPLAY:
+        return add_replay(x, frame);
     case IMPORT_DEAD_SOURCE:
         return add_dead_source(x, frame->name);
     case IMPORT_HEADER:

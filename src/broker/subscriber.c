@@ -17,26 +17,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The no-local filter of JMS excludes the messages that the subscriber's own AMQP
- * container publishes. A subscription with that filter stores this prefix, followed by
- * the container's digest, in its notes field. */
-#define NO_LOCAL       "no-local "
-#define NO_LOCAL_BYTES (sizeof NO_LOCAL - 1 + UUID_TEXT_SIZE)
-
-static struct slice
-no_local_notes(const struct uuid *container, char notes[NO_LOCAL_BYTES])
-{
-    uuid_format(container, mempcpy(notes, NO_LOCAL, sizeof NO_LOCAL - 1));
-    return slice_of(notes, NO_LOCAL_BYTES);
-}
-
-static bool
-is_no_local(const struct subscription *sub)
-{
-    return sub->fields.options.notes.size == NO_LOCAL_BYTES &&
-           name_is_subscriber(sub->fields.queue);
-}
-
 /* Returns the container from which the current request comes, or NULL. */
 static const struct uuid *
 current_container(const struct broker *b)
@@ -48,18 +28,10 @@ current_container(const struct broker *b)
 }
 
 bool
-subscriber_rejects_container(const struct subscription *sub,
-                             const struct uuid *container)
-{
-    char notes[NO_LOCAL_BYTES];
-    return container != NULL && is_no_local(sub) &&
-           slice_equal(sub->fields.options.notes, no_local_notes(container, notes));
-}
-
-bool
 subscriber_rejects_publisher(const struct broker *b, const struct subscription *sub)
 {
-    return is_no_local(sub) && subscriber_rejects_container(sub, current_container(b));
+    return subscription_is_no_local(sub) &&
+           subscription_rejects_container(sub, current_container(b));
 }
 
 const struct uuid *
@@ -68,7 +40,7 @@ subscriber_container_to_archive(const struct broker *b, const struct queue *topi
     const struct topic *t = topic->topic;
     for (uint32_t i = 0; i < t->subscription_count; i++)
         if (t->subscriptions[i]->fields.position.is_behind &&
-            is_no_local(t->subscriptions[i]))
+            subscription_is_no_local(t->subscriptions[i]))
             return current_container(b);
     return NULL;
 }
@@ -85,7 +57,7 @@ options_of(const struct node_fields *node, char notes[NO_LOCAL_BYTES])
                                                 : slice_from_text("TRUE");
     }
     if (node->is_no_local)
-        options.notes = no_local_notes(&node->container, notes);
+        options.notes = subscription_no_local_notes(&node->container, notes);
     return options;
 }
 

@@ -45,9 +45,6 @@ bool subscriber_has_consumers(const struct leader_queue *lq,
  * handling comes from the subscriber's own container. */
 bool subscriber_rejects_publisher(const struct broker *b,
                                   const struct subscription *sub);
-/* Works like subscriber_rejects_publisher() for a message from this container, which may be NULL. */
-bool subscriber_rejects_container(const struct subscription *sub,
-                                  const struct uuid *container);
 /* Returns the container of the current request if a no-local subscriber of the topic is behind, and
  * will need it to filter the archived message. Otherwise returns NULL. */
 const struct uuid *subscriber_container_to_archive(const struct broker *b,

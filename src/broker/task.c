@@ -680,3 +680,13 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         batch_unpin(b);
     return 0;
 }
+
+void
+task_resume_replay(struct broker *b,
+                   const struct queue *q,
+                   const struct queue_task *task)
+{
+    decide(b, leader_queue_of(q), task);
+    audit_task(b, q, task, false);
+    task_runner_new(b, leader_queue_of(q), task);
+}

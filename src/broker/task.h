@@ -83,6 +83,11 @@ const char *broker_task_waits_for(const struct broker *b,
 /* Creates runners for the queue's running tasks at the start of a leader epoch. */
 void task_runners_begin(struct broker *b, struct leader_queue *lq);
 
+/* Stores and runs a replay that an import has brought. The queue must have no running replay. */
+void task_resume_replay(struct broker *b,
+                        const struct queue *q,
+                        const struct queue_task *task);
+
 /* Cancels all running tasks of the queue. */
 void task_runners_cancel(struct broker *b, struct leader_queue *lq);
 

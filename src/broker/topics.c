@@ -255,15 +255,7 @@ topics_import_binding(struct broker *b,
         !from->options.outlives_queue)
         return FAILURE_NO_QUEUE;
     const struct topic *t = topic->topic;
-    uint64_t from_ms = from->position.from_ms;
-    bool is_behind =
-        from_ms != 0 && from_ms <= t->last_ms && topic_archive_bytes(t) > 0;
-    fields->position = (struct subscription_position){
-        .is_paused = from->position.is_paused,
-        .is_behind = is_behind || from->position.is_paused,
-        .cursor = is_behind ? topic_seek(t, from_ms) : t->end,
-        .from_ms = is_behind ? from_ms : 0,
-    };
+    fields->position = from->position;
     /* SNS clients refer to a subscription by its id, so keep the exported id if possible.
      * The id contains the subscription's slot number in the topic, so that slot must be
      * free. */

@@ -72,7 +72,8 @@ unsigned topics_check_queue(const struct broker *b,
                             uint32_t count) MUST_USE;
 
 /* Creates a subscription to `topic`, which may be NULL, from the validated fields of an
- * IMPORT_BINDING frame (queue/import.h). The caller must have called batch_pin(). Returns
+ * IMPORT_BINDING frame (queue/import.h), whose position must fit the topic.
+ * The caller must have called batch_pin(). Returns
  * the same errors as broker_bind(). */
 unsigned topics_import_binding(struct broker *b,
                                const struct queue *topic,

@@ -11,6 +11,7 @@
 #include "queue/producer.h"
 #include "queue/record_check.h"
 #include "queue/subscription.h"
+#include "queue/task.h"
 #include "queue/tenant.h"
 
 #include <assert.h>
@@ -116,6 +117,7 @@ import_header_put(struct bytes *out, const struct import_header *header)
     size_t start = begin_frame(out, IMPORT_HEADER);
     bytes_put_u32(out, header->format_version);
     bytes_put_block(out, header->source);
+    bytes_put_u64(out, header->origin_ms);
     bytes_put_u8(out, header->count);
     for (uint8_t i = 0; i < header->count; i++)
         put_queue(out, &header->queues[i]);
@@ -191,6 +193,7 @@ import_header_get(struct slice frame, struct import_header *ret_header)
     if (ret_header->format_version > FORMAT_VERSION_CURRENT)
         return ST_VERSION;
     ret_header->source = read_block(&r, SOURCE_MAX_BYTES);
+    ret_header->origin_ms = read_u64(&r);
     ret_header->count = read_u8(&r);
     if (ret_header->count < 1 || ret_header->count > 2)
         return ST_CORRUPT;
@@ -207,12 +210,47 @@ import_header_get(struct slice frame, struct import_header *ret_header)
 
 /* --- The other frames --- */
 
+static bool
+has_topic(enum import_frame_type type)
+{
+    return type == IMPORT_UNREAD || type == IMPORT_BINDING || type == IMPORT_REPLAY;
+}
+
+static void
+put_topic(struct bytes *out, const struct import_frame *frame)
+{
+    bytes_put_u64(out, frame->topic.origin_ms);
+    bytes_put_u64(out, frame->topic.created_ms);
+    bytes_put_u64(out, frame->topic.end_sequence);
+    bytes_put_u64(out, frame->topic.last_ms);
+    bytes_put_u64(out, frame->topic.backup_ms);
+    bytes_put_u64(out, frame->sequence);
+    bytes_put_u64(out, frame->missed);
+}
+
+static bool
+get_topic(struct reader *r, struct import_frame *frame)
+{
+    frame->topic.origin_ms = read_u64(r);
+    frame->topic.created_ms = read_u64(r);
+    frame->topic.end_sequence = read_u64(r);
+    frame->topic.last_ms = read_u64(r);
+    frame->topic.backup_ms = read_u64(r);
+    frame->sequence = read_u64(r);
+    frame->missed = read_u64(r);
+    return frame->topic.end_sequence < COUNTER_LIMIT &&
+           frame->sequence <= frame->topic.end_sequence &&
+           frame->missed < COUNTER_LIMIT;
+}
+
 void
 import_frame_put(struct bytes *out, const struct import_frame *frame)
 {
     size_t start = begin_frame(out, frame->type);
     bytes_put_block(out, frame->name);
-    if (frame->type == IMPORT_MESSAGE) {
+    if (has_topic(frame->type))
+        put_topic(out, frame);
+    if (frame->type == IMPORT_MESSAGE || frame->type == IMPORT_UNREAD) {
         bytes_put_u8(out, frame->message.queue);
         bytes_put_u64(out, frame->message.segment);
         bytes_put_slice(out, frame->message.stored.encoded);
@@ -224,6 +262,8 @@ import_frame_put(struct bytes *out, const struct import_frame *frame)
         put_position(out, &frame->position);
     } else if (frame->type == IMPORT_ARCHIVED) {
         bytes_put_slice(out, frame->archived.encoded);
+    } else if (frame->type == IMPORT_REPLAY) {
+        task_encode(out, &frame->replay);
     } else if (frame->type == IMPORT_BINDING) {
         subscription_encode(out, RECORD_SUBSCRIPTION_SET, &frame->binding);
     }
@@ -262,7 +302,16 @@ get_archived(struct reader *r, struct record_publish *publish)
 static bool
 get_fields(struct reader *r, struct import_frame *frame)
 {
+    if (has_topic(frame->type) && !get_topic(r, frame))
+        return false;
     switch (frame->type) {
+    case IMPORT_UNREAD:
+        return get_message(r, frame) && frame->message.queue == 0;
+    case IMPORT_REPLAY:
+        task_decode(r, &frame->replay);
+        return !r->bad && frame->replay.kind == TASK_REPLAY &&
+               frame->replay.state == TASK_RUNNING &&
+               frame->replay.from_ms < RECORD_TIME_LIMIT;
     case IMPORT_MESSAGE:
         return get_message(r, frame);
     case IMPORT_PRODUCER:
@@ -279,7 +328,7 @@ get_fields(struct reader *r, struct import_frame *frame)
         return get_archived(r, &frame->archived);
     case IMPORT_BINDING:
         subscription_decode(r, RECORD_SUBSCRIPTION_SET, &frame->binding);
-        return !r->bad &&
+        return !r->bad && frame->binding.position.missed < COUNTER_LIMIT &&
                record_subscription_is_valid(RECORD_SUBSCRIPTION_SET, &frame->binding);
     case IMPORT_DEAD_SOURCE:
         return true;
@@ -297,8 +346,7 @@ import_frame_next(struct slice *bytes, struct import_frame *ret_frame)
     uint32_t size = read_u32(&r);
     if (r.bad)
         return ST_AGAIN;
-    if (type <= IMPORT_HEADER || type > IMPORT_DEAD_SOURCE ||
-        size > IMPORT_FRAME_MAX_BYTES)
+    if (type <= IMPORT_HEADER || type > IMPORT_REPLAY || size > IMPORT_FRAME_MAX_BYTES)
         return ST_CORRUPT;
     struct reader contents = reader_of(read_slice(&r, size));
     if (r.bad)
@@ -309,6 +357,23 @@ import_frame_next(struct slice *bytes, struct import_frame *ret_frame)
         return ST_CORRUPT;
     *bytes = slice_of(r.at, reader_left(&r));
     return ST_OK;
+}
+
+const struct queue_task *
+import_task_of(const struct queue *q)
+{
+    const struct queue_task *task;
+    for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++)
+        if (task->kind == TASK_IMPORT)
+            break;
+    return task;
+}
+
+uint64_t
+import_origin_ms(const struct queue *topic)
+{
+    const struct queue_task *task = import_task_of(topic);
+    return task != NULL ? task->import.origin_ms : topic->created_ms;
 }
 
 /* --- Records --- */

@@ -30,6 +30,20 @@ enum import_frame_type {
     IMPORT_BINDING = 7,  /* A subscription that involves the imported queue or topic. */
     /* Names a queue that sent its dead letters to the imported queue. */
     IMPORT_DEAD_SOURCE = 8,
+    /* A message that the next IMPORT_BINDING or IMPORT_REPLAY has yet to read from its topic. */
+    IMPORT_UNREAD = 9,
+    IMPORT_REPLAY = 10, /* A running replay of the imported queue. */
+};
+
+/* Describes a subscription's topic at the time of the backup. */
+struct import_topic {
+    /* When the topic was first created. Unlike created_ms, a restore or move preserves it. */
+    uint64_t origin_ms;
+    uint64_t created_ms;
+    uint64_t end_sequence; /* The sequence number of its next message. */
+    uint64_t last_ms;      /* The time of its last message. */
+    /* A subscription to an unrelated topic of the same name starts at this time, unless it is 0. */
+    uint64_t backup_ms;
 };
 
 /* The definition of an imported queue or topic. The slices are borrowed. */
@@ -42,7 +56,7 @@ struct import_queue {
     struct slice dead_letter_queue; /* The name of that queue, or empty. */
     struct slice metadata;
     bool is_paused;
-    /* The number of IMPORT_MESSAGE or IMPORT_ARCHIVED frames for this queue or topic. */
+    /* The number of IMPORT_MESSAGE, IMPORT_UNREAD and IMPORT_ARCHIVED frames for this queue or topic. */
     uint64_t messages;
     uint64_t removed[REMOVAL_REASONS]; /* The removals in the queue's ledger. */
 };
@@ -53,6 +67,7 @@ struct import_header {
      * import resumes only with the same stream. Two streams with the same header must
      * be identical byte for byte. */
     struct slice source;
+    uint64_t origin_ms; /* For a topic, see struct import_topic. */
     /* 2 for a dedicated queue (queue/subscription.h), whose NAME.dlq is then the second element
      * of `queues`. Otherwise 1. */
     uint8_t count;
@@ -63,8 +78,15 @@ struct import_header {
 struct import_frame {
     enum import_frame_type type;
     /* For IMPORT_MESSAGE, the name of the queue that dead-lettered the message, or empty. For
-     * IMPORT_BINDING, the topic's stored name. For IMPORT_DEAD_SOURCE, the queue's name. */
+     * IMPORT_DEAD_SOURCE, the queue's name. For a frame with a `topic`, its stored name. */
     struct slice name;
+    /* The next three fields are for IMPORT_UNREAD, IMPORT_BINDING and IMPORT_REPLAY. */
+    struct import_topic topic;
+    /* The sequence number of the message, or of the next one for the subscription or replay. */
+    uint64_t sequence;
+    /* The number of unread messages that the topic had already dropped. For IMPORT_UNREAD, only those
+     * before this message count. */
+    uint64_t missed;
     union {
         struct {
             uint8_t
@@ -78,10 +100,9 @@ struct import_frame {
         struct record_published published;
         struct record_topic_position position;
         struct record_publish archived; /* Encoding uses only archived.encoded. */
-        /* For IMPORT_BINDING, the subscription. binding.position.cursor is ignored. If
-         * binding.position.from_ms is not 0, the subscription must read the topic's
-         * archive from that time on. */
+        /* For IMPORT_BINDING, the subscription. binding.position.cursor is ignored. */
         struct subscription_fields binding;
+        struct queue_task replay;
     };
 };
 
@@ -101,6 +122,12 @@ void import_frame_put(struct bytes *out, const struct import_frame *frame);
  * is wrong. On failure, *bytes is unchanged. */
 enum status import_frame_next(struct slice *bytes,
                               struct import_frame *ret_frame) MUST_USE;
+
+/* Returns the task of the import that created q, or NULL. */
+const struct queue_task *import_task_of(const struct queue *q);
+
+/* Returns import_topic.origin_ms for a topic. */
+uint64_t import_origin_ms(const struct queue *topic);
 
 /* --- State operations --- */
 

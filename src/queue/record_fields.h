@@ -350,6 +350,27 @@ enum task_state {
     TASK_FAILED,
 };
 
+#define IMPORT_BOOKMARKS 13
+
+/* Says that an imported queue has received a missing topic's messages before `sequence`. */
+struct import_bookmark {
+    uint64_t topic; /* A hash of the topic's name and origin. */
+    uint64_t sequence;
+};
+
+/* The state with which an import positions subscriptions (broker/import_position.h). */
+struct task_import {
+    /* For a topic, its origin (struct import_topic) and the time of its last imported message. */
+    uint64_t origin_ms;
+    uint64_t last_ms;
+    /* For a queue, `sequence` and `missed` of the first IMPORT_UNREAD frame that was skipped for the
+     * next subscription or replay in the stream. Both are 0 if none was skipped. */
+    uint64_t skipped_from;
+    uint64_t missed;
+    uint8_t bookmark_count;
+    struct import_bookmark bookmarks[IMPORT_BOOKMARKS];
+};
+
 /* A task, which is a background redrive, move or replay (queue/task.h). Log records,
  * the replicated state and replies to clients all use this struct. */
 struct queue_task {
@@ -391,7 +412,10 @@ struct queue_task {
      * from a consumer is `text`, which may be empty. */
     bool has_text;
     uint16_t text_size;
-    uint8_t text[LIMIT_REASON_BYTES];
+    union {
+        uint8_t text[LIMIT_REASON_BYTES];
+        struct task_import import; /* For TASK_IMPORT. */
+    };
     /* For TASK_MOVE, the target queue's number. If it is 0, each message moves back to
      * the queue that dead-lettered it. */
     uint64_t target;

@@ -38,7 +38,10 @@ wanted_bytes(const struct bytes *frame)
 
 /* The readers are those that topic_needed_from() considers. */
 static void
-scan_archive_frame(struct snapshot_scanner *scanner, uint8_t type, struct reader *r, void *ctx)
+scan_archive_frame(struct snapshot_scanner *scanner,
+                   uint8_t type,
+                   struct reader *r,
+                   void *ctx)
 {
     if (type == SNAPSHOT_QUEUE) {
         scanner->queue = queue_number_read(r);

@@ -13,7 +13,9 @@ struct archive_segment;
 /* The callbacks for the archives of topics. `topic` is a queue number. */
 struct snapshot_archive_callbacks {
     /* Reports a manifest entry, which is borrowed and has no `charges`. */
-    void (*segment_cb)(void *ctx, uint64_t topic, const struct archive_segment *segment);
+    void (*segment_cb)(void *ctx,
+                       uint64_t topic,
+                       const struct archive_segment *segment);
     /* Reports that a subscription or its replay has yet to read the archive from `position` on. */
     void (*reader_cb)(void *ctx, uint64_t topic, uint64_t position);
 };

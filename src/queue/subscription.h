@@ -25,6 +25,7 @@
 #ifndef HF_QUEUE_SUBSCRIPTION_H
 #define HF_QUEUE_SUBSCRIPTION_H
 
+#include "base/reserved_name.h"
 #include "filter/predicate.h"
 #include "queue/envelope.h"
 #include "queue/state.h"
@@ -127,6 +128,41 @@ uint64_t topic_needed_from(const struct topic *t);
 const char *subscription_state_name(const struct subscription *sub);
 /* Returns "native", "raw" or "sns". */
 const char *delivery_form_name(enum delivery_form form);
+
+/* --- Archived messages --- */
+
+/* The no-local filter of JMS excludes the messages that the subscriber's own AMQP
+ * container publishes. A subscription with that filter stores this prefix, followed by
+ * the container's digest, in its notes field. */
+#define NO_LOCAL       "no-local "
+#define NO_LOCAL_BYTES (sizeof NO_LOCAL - 1 + UUID_TEXT_SIZE)
+
+/* Returns true if the subscription has the no-local filter. */
+static inline bool
+subscription_is_no_local(const struct subscription *sub)
+{
+    return sub->fields.options.notes.size == NO_LOCAL_BYTES &&
+           name_is_subscriber(sub->fields.queue);
+}
+
+/* Writes the notes of a no-local subscription of this container, and returns them. */
+struct slice subscription_no_local_notes(const struct uuid *container,
+                                         char notes[NO_LOCAL_BYTES]);
+/* Returns true if the no-local filter excludes the messages of `container`, which may be NULL. */
+bool subscription_rejects_container(const struct subscription *sub,
+                                    const struct uuid *container);
+/* Returns true if an archived message is meant for the subscription, or for `replay` if that is not
+ * NULL. Adds the work of the filter to *steps. Calls subscription_predicate(). */
+bool subscription_wants(struct subscription *sub,
+                        const struct queue_task *replay,
+                        const struct record_publish *publish,
+                        uint64_t *steps);
+/* Appends the copy of an archived message that the subscription's queue would get, as a stored message
+ * (queue/stored_message.h). replayed_ms is the time of the replay, or 0 for a first delivery. */
+void subscription_put_copy(struct bytes *out,
+                           const struct subscription *sub,
+                           const struct record_publish *publish,
+                           uint64_t replayed_ms);
 
 /* --- State operations --- */
 

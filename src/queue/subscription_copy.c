@@ -8,12 +8,15 @@
 
 #include "base/topic_name.h"
 #include "queue/dedup.h"
+#include "queue/move.h"
 #include "queue/shared.h"
+#include "queue/stored_message.h"
 #include "queue/task.h"
 #include "queue/tenant.h"
 #include "queue/topic.h"
 
 #include <assert.h>
+#include <string.h>
 
 #define ORIGIN_ENVELOPE_BYTES (ENVELOPE_BYTES + STORED_NAME_BYTES)
 
@@ -124,6 +127,98 @@ subscriptions_deliver(struct state *s,
     }
 }
 
+struct slice
+subscription_no_local_notes(const struct uuid *container, char notes[NO_LOCAL_BYTES])
+{
+    uuid_format(container, mempcpy(notes, NO_LOCAL, sizeof NO_LOCAL - 1));
+    return slice_of(notes, NO_LOCAL_BYTES);
+}
+
+bool
+subscription_rejects_container(const struct subscription *sub,
+                               const struct uuid *container)
+{
+    char notes[NO_LOCAL_BYTES];
+    return container != NULL && subscription_is_no_local(sub) &&
+           slice_equal(sub->fields.options.notes,
+                       subscription_no_local_notes(container, notes));
+}
+
+/* A filter that exceeds its work limit lets the message pass, because the message has already
+ * been accepted. */
+bool
+subscription_wants(struct subscription *sub,
+                   const struct queue_task *replay,
+                   const struct record_publish *publish,
+                   uint64_t *steps)
+{
+    uint64_t from_ms = replay != NULL ? replay->from_ms : sub->fields.position.from_ms;
+    if (topic_is_placeholder(publish) || publish->fields.received_ms < from_ms)
+        return false;
+    if (replay != NULL && replay->key_size > 0 &&
+        !slice_equal(publish->key, slice_of(replay->key, replay->key_size)))
+        return false;
+    if (sub->fields.options.language == FILTER_NONE)
+        return true;
+    struct envelope envelope = envelope_read(publish->envelope);
+    if (subscription_rejects_container(sub, &envelope.container))
+        return false;
+    struct message_source source = {
+        .kind = envelope.labels.kind,
+        .subject = envelope.labels.subject,
+        .body = publish->body,
+        .attributes = publish->attributes,
+        .body_type = publish->fields.type,
+        .attributes_kind = publish->fields.attributes_kind,
+        .key = publish->key,
+        .received_ms = publish->fields.received_ms,
+        .priority = publish->fields.priority,
+        .durability = publish->fields.durability,
+    };
+    struct filter_view view;
+    filter_view_init(&view, source);
+    bool passes = predicate_matches(subscription_predicate(sub), &view);
+    *steps += view.steps;
+    filter_view_fini(&view);
+    return passes;
+}
+
+static struct record_publish
+copy_archived(const struct subscription *sub,
+              const struct record_publish *publish,
+              uint8_t envelope[ORIGIN_ENVELOPE_BYTES])
+{
+    struct record_publish copy = *publish;
+    if (sub->fields.options.form == FORM_SNS)
+        add_origin(&copy, sub->topic, envelope);
+    prepare_copy(&copy, publish, sub, sub->queue);
+    return copy;
+}
+
+void
+subscription_put_copy(struct bytes *out,
+                      const struct subscription *sub,
+                      const struct record_publish *publish,
+                      uint64_t replayed_ms)
+{
+    uint8_t envelope[ORIGIN_ENVELOPE_BYTES];
+    struct record_publish copy = copy_archived(sub, publish, envelope);
+    struct message_position position = {.queue = sub->queue};
+    copy.fields.is_replayed = replayed_ms != 0;
+    position_renew(&position, &copy.fields, replayed_ms);
+    struct message m = {
+        .queue = sub->queue,
+        .id = copy.id,
+        .fields = copy.fields,
+        .state = MESSAGE_WAITING,
+        .ready_ms = max_u64(message_fields_ready_ms(&copy.fields), replayed_ms),
+        .delivery = position.delivery,
+        .body = message_blob_new(&copy, false),
+    };
+    (void)stored_message_put(out, &m, 0, 0, 0);
+    blob_put(m.body);
+}
+
 static void
 move_cursor(struct state *s, struct subscription *sub, const struct record_feed *feed)
 {
@@ -162,10 +257,7 @@ subscription_feed(struct state *s,
            "the record feeds a queue that has no subscription to the topic");
     for (uint64_t order = feed->order; topic_read_message(&rest, &publish) == ST_OK;
          order++) {
-        struct record_publish copy = publish;
-        if (sub->fields.options.form == FORM_SNS)
-            add_origin(&copy, sub->topic, envelope);
-        prepare_copy(&copy, &publish, sub, q);
+        struct record_publish copy = copy_archived(sub, &publish, envelope);
         struct message *dead = queue_message(q, &copy.id);
         if (dead != NULL) {
             assert(dead->state == MESSAGE_DEAD &&

@@ -215,6 +215,37 @@ task_daily_decode(struct reader *r, struct daily_tasks *ret_counts)
         r->bad = true;
 }
 
+static void
+put_import(struct bytes *out, const struct task_import *import)
+{
+    bytes_put_u64(out, import->origin_ms);
+    bytes_put_u64(out, import->last_ms);
+    bytes_put_u64(out, import->skipped_from);
+    bytes_put_u64(out, import->missed);
+    bytes_put_u8(out, import->bookmark_count);
+    for (uint8_t i = 0; i < import->bookmark_count; i++) {
+        bytes_put_u64(out, import->bookmarks[i].topic);
+        bytes_put_u64(out, import->bookmarks[i].sequence);
+    }
+}
+
+static void
+get_import(struct reader *r, struct task_import *import)
+{
+    import->origin_ms = read_u64(r);
+    import->last_ms = read_u64(r);
+    import->skipped_from = read_u64(r);
+    import->missed = read_u64(r);
+    uint8_t count = read_u8(r);
+    if (count > IMPORT_BOOKMARKS)
+        r->bad = true;
+    import->bookmark_count = r->bad ? 0 : count;
+    for (uint8_t i = 0; i < import->bookmark_count; i++) {
+        import->bookmarks[i].topic = read_u64(r);
+        import->bookmarks[i].sequence = read_u64(r);
+    }
+}
+
 void
 task_encode(struct bytes *out, const struct queue_task *task)
 {
@@ -240,6 +271,8 @@ task_encode(struct bytes *out, const struct queue_task *task)
         cursor_encode(out, task->cursor);
         queue_number_put(out, task->topic);
     }
+    if (task->kind == TASK_IMPORT)
+        put_import(out, &task->import);
     if (task->kind == TASK_REDRIVE) {
         bytes_put_u32(out, task->max);
         bytes_put_u16(out, task->has_text ? task->text_size : NO_TEXT);
@@ -277,6 +310,8 @@ task_decode(struct reader *r, struct queue_task *ret_task)
         task.cursor = cursor_decode(r);
         task.topic = queue_number_read(r);
     }
+    if (task.kind == TASK_IMPORT)
+        get_import(r, &task.import);
     if (task.kind == TASK_REDRIVE) {
         task.max = read_u32(r);
         uint16_t text_size = read_u16(r);

@@ -37,7 +37,7 @@ search(const struct topic *t, uint64_t position, uint64_t from_ms, uint64_t sequ
         uint32_t middle = low + (high - low) / 2;
         if (end_of(&t->segments[middle]) <= position ||
             t->segments[middle].last_ms < from_ms ||
- t->segments[middle].start.sequence + t->segments[middle].count <= sequence)
+            t->segments[middle].start.sequence + t->segments[middle].count <= sequence)
             low = middle + 1;
         else
             high = middle;
@@ -65,7 +65,8 @@ topic_seek_sequence(const struct topic *t, uint64_t sequence)
     const struct archive_segment *segment = search(t, 0, 0, sequence);
     if (segment == NULL)
         return t->end;
-    return (struct cursor){segment->start.position, max_u64(sequence, segment->start.sequence)};
+    return (struct cursor){segment->start.position,
+                           max_u64(sequence, segment->start.sequence)};
 }
 
 uint64_t

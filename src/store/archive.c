@@ -165,7 +165,7 @@ archive_evict(struct segment_store *k, const struct stored_segment *failed)
 
 static void
 drop_between(struct segment_store *k,
-const struct store_listing *listing,
+             const struct store_listing *listing,
              struct segment_name from,
              struct segment_name before)
 {
@@ -173,7 +173,8 @@ const struct store_listing *listing,
     while (!listing->is_all_pinned && (s = segment_from(k, from)) != NULL &&
            segment_name_compare(s->listed.name, before) < 0) {
         from = (struct segment_name){s->listed.name.queue, s->listed.name.id + 1};
-        if (listed_segments_find(listing->pinned, listing->pinned_count, s->listed.name) == NULL)
+        if (listed_segments_find(listing->pinned, listing->pinned_count,
+                                 s->listed.name) == NULL)
             segment_remove(k, s);
     }
 }

@@ -108,7 +108,7 @@ test("no command lets a key change or read objects outside its permissions", asy
     assert.match(absent, /"status":403/, command);
     for (const name of ["secret-queue", "secret-topic", "secret-sub"]) assert.equal(await about(name), absent, command);
   }
-  for (const argv of [["backup", "stream"], ["backup", "archive"], ["key", "list"]]) {
+  for (const argv of [["backup", "stream"], ["backup", "stream", "--with-archive"], ["key", "list"]]) {
     assert.equal((await control(other, { argv, key_argv: argv, user: "root", key: "" })).exit, 8, argv.join(" "));
   }
   assert.equal(await audit(), earlier);

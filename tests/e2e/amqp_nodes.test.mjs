@@ -288,23 +288,29 @@ test("no-local applies to the messages that a subscriber reads from the overflow
   }
 });
 
-test("a default backup includes overflows, but no archives", async () => {
-  const connection = await open({ key: alice, container_id: "saved" });
-  for (const [name, archiveBytes] of [["news15", 0], ["news16", 1 << 30]]) {
-    ctl("topic", "create", name, `archive-max-bytes=${archiveBytes}`, "max-messages=1");
+for (const order of [["topic"], ["queue"], ["topic", "queue"], ["queue", "topic"]]) {
+  test(`a subscriber gets its overflow once after a restore of its ${order.join(" and ")}`, async () => {
+    const name = `news15-${order.join("-")}`;
+    const connection = await open({ key: alice, container_id: name });
+    ctl("topic", "create", name, "archive-max-bytes=0", "max-messages=1");
     await detach(await durable(connection, name, name));
     await publish(connection, topic(name), "1", "2", "3");
-  }
-  const file = `${cluster.dir}/overflow.backup`;
-  for (const options of [["--no-secrets"], []]) {
-    const { queues } = ctl("backup", file, "--yes", ...options);
-    assert.deepEqual(["news15", "news16"].map((name) => queues.find((q) => q.queue === `topics/${name}`).archive_bytes > 0), [true, false]);
-  }
-  ctl("topic", "delete", "news15", "--yes");
-  ctl("topic", "restore", "news15", file);
-});
+    const names = { topic: name, queue: ctl("subscription", "list", "--topic", name).subscriptions[0].subscription };
+    const file = `${cluster.dir}/${name}.backup`;
+    ctl("backup", file, "--no-secrets");
+    for (const noun of order.toSorted()) ctl(noun, "delete", names[noun], "--yes");
+    for (const noun of order) ctl(noun, "restore", names[noun], file);
+    await publish(connection, topic(name), "4");
+    const subscriber = await durable(connection, name, name);
+    for (const body of ["1", "2", "3", "4"]) {
+      const message = await subscriber.receive();
+      assert.equal(message.body, body);
+      message.delivery.accept();
+    }
+  });
+}
 
-test("a lost overflow fails a default backup, but a lost archive does not", async () => {
+test("a lost overflow fails a default backup, but a lost archive that nobody needs does not", async () => {
   const connection = await open({ key: alice, container_id: "lost" });
   const backup = () => ctl("backup", `${cluster.dir}/lost.backup`, "--yes");
   const loseSegments = async (name) => {
@@ -318,7 +324,7 @@ test("a lost overflow fails a default backup, but a lost archive does not", asyn
   };
   for (const [name, archiveBytes] of [["news17", 0], ["news18", 1 << 30]]) {
     ctl("topic", "create", name, `archive-max-bytes=${archiveBytes}`, "max-messages=1");
-    await detach(await durable(connection, name, name));
+    if (archiveBytes === 0) await detach(await durable(connection, name, name));
     await publish(connection, topic(name), "1", "2");
   }
   await loseSegments("news18");
@@ -327,7 +333,7 @@ test("a lost overflow fails a default backup, but a lost archive does not", asyn
   backup();
   await loseSegments("news17");
   assert.throws(() => ctl("archive", "verify", "news17"));
-  assert.throws(backup, /overflow is missing or corrupt/);
+  assert.throws(backup, /is missing 1 archive segments/);
   for (const name of ["news17", "news18"]) ctl("topic", "delete", name, "--yes");
 });
 

@@ -163,7 +163,11 @@ test("a lagging node, a node with a quarantined log and a new node get the same 
 test("a backup includes the archives on request, and verify detects corruption in them", async () => {
   const backup = async (name, ...more) => (await t.json("backup", path(name), ...more)).queues.map((q) => [q.queue, q.archive_bytes]);
   const { bytes } = (await t.json("archive status")).topics[0];
-  assert.deepEqual((await backup("without"))[1], ["topics/news", 0]);
+  const [, unread] = (await backup("without"))[1];
+  assert.ok(unread > 0 && unread < bytes, `${unread} of ${bytes} bytes`);
+  writeFileSync(path("spoiled"), readFileSync(path("without")));
+  truncateSync(path("spoiled"), readFileSync(path("spoiled")).indexOf("HFARCHIV"));
+  assert.match((await holdfastctl(["backup", "verify", path("spoiled")])).err, /lacks \d+ archive segments with \d+ messages of topic 'news'/);
   assert.deepEqual((await backup("with", "--with-archive"))[1], ["topics/news", bytes]);
   assert.deepEqual(await backup("one", "--with-archive", "--queue", "cms"), [["topics/news", bytes], ["cms.dlq", undefined], ["cms", undefined]]);
   assert.deepEqual(await backup("other", "--with-archive", "--queue", "demo"), [["demo", undefined]]);
@@ -191,25 +195,31 @@ test("a backup does not mistake a deleted segment file for a dropped segment", a
   assert.equal(made.queues[1].archive_bytes, bytes);
 });
 
-test("a backup omits segments that are dropped while it is copied", async () => {
+test("a backup includes unread segments that are dropped while it is copied", async () => {
   const count = files(t.node + 1).length;
   t.node = (await t.cluster.waitLeader()) - 1;
   await t.json("topic create brief archive-max-bytes=8000000");
+  await t.json("topic create witness");
+  await t.publish("witness", [{ body: "x" }]);
+  await t.json("subscription create slow --topic brief");
+  await t.json("subscription pause slow");
   await t.publish("brief", Array(150).fill({ body: "x".repeat(40000) }));
   const socket = connect(path(`node${t.node + 1}`, "control.sock"));
-  socket.write(`${JSON.stringify({ argv: ["backup", "archive", "--queue", "brief"] })}\n`);
-  await once(socket, "readable"); // The node now waits for this client to read.
-  await t.json("topic delete brief --yes");
-  await until(() => files(t.node + 1).length === count);
+  socket.write(`${JSON.stringify({ argv: ["backup", "stream"] })}\n`);
   let bytes = Buffer.alloc(0);
+  await until(() => (bytes = Buffer.concat([bytes, socket.read() ?? Buffer.alloc(0)])).includes("HFBACKUP"));
+  // The node now waits for this client to read. It removes the file of the topic that nobody reads.
+  const witness = files(t.node + 1).at(-1);
+  for (const what of ["subscription delete slow", "topic delete brief", "topic delete witness"]) await t.json(`${what} --yes`);
+  await until(() => !existsSync(witness));
   for await (const chunk of socket) {
     bytes = Buffer.concat([bytes, chunk]);
     if (bytes.includes('"complete":true', -100)) break;
   }
-  const begin = bytes.indexOf("HFARCHIV");
-  let head = begin + 16;
-  for (let left = bytes.readUInt32LE(begin + 8); left > 1; left--) head += 28 + bytes.readUInt32LE(head + 16);
-  assert.equal(bytes.readUInt32LE(head), 0, "the topic of the last segment");
+  writeFileSync(path("raw"), bytes.subarray(bytes.indexOf("HFBACKUP"), bytes.lastIndexOf('{"exit"')));
+  const { queues } = await json(holdfastctl(["backup", "verify", path("raw"), "--json"]));
+  assert.ok(queues.find((q) => q.queue === "topics/brief").archive_bytes > 150 * 40000);
+  await until(() => files(t.node + 1).length === count);
 });
 
 test("data check reports corrupt and missing archive files", async () => {
@@ -292,12 +302,12 @@ test("a node that is recovered alone can replay a segment that is copied from an
   assert.deepEqual(await replayed(ids.length), ids);
 });
 
-test("a cluster that is restored without its archives treats them as empty and continues", async () => {
+test("a cluster that is restored from a default backup delivers what its subscriptions had yet to read", async () => {
   await restore("without");
-  assert.ok(!existsSync(archiveDir(1)));
-  await until(async () => (await t.ctl("subscription show cms")).out.includes(`live: lag 0, missed ${ids.length - 80}`));
+  assert.deepEqual((await t.consume("cms", ids.length - 80)).map((m) => m.id).sort(), ids.slice(80));
+  await until(async () => (await t.ctl("subscription show cms")).out.includes("live: lag 0, missed 0"));
   await t.refused(7, /archive/, "replay start --subscription cms --from", "1h ago");
   await publish(1);
   await waitForSameArchive();
-  assert.deepEqual((await t.json("archive find news")).messages.map((m) => m.sequence_number), [ids.length]);
+  assert.deepEqual((await t.json(`archive find news --after ${ids.length - 1}`)).messages.map((m) => m.sequence_number), [ids.length]);
 });

@@ -87,13 +87,6 @@ test("an interrupted backup leaves no file", async (t) => {
   assert.deepEqual(readdirSync(cluster.dir).filter((name) => name.startsWith("broken")), []);
 });
 
-test("a backup fails if its archives and its state come from different nodes", async (t) => {
-  let node = 0;
-  const url = await fake(t, (_, response) => response.end(`{"exit":0,"text":"","json":{"node":${++node}},"stream":4}\npart{"exit":0,"text":"","json":{"complete":true}}\n`));
-  await bad(`backup mixed.backup --with-archive ${at(url)}`, EXIT.failed, /node 1 .* node 2/);
-  assert.deepEqual(readdirSync(cluster.dir).filter((name) => name.startsWith("mixed")), []);
-});
-
 test("progress lines are separated from the reply, with any chunking", async (t) => {
   const body = '{"progress":{"bytes":1,"total_bytes":2}}\n{"exit":0,"text":"done"}\n';
   for (const send of [(response) => response.end(body), (response) => [...body].forEach((byte) => response.write(byte))])

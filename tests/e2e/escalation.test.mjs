@@ -108,8 +108,8 @@ test("a download from any node is in the audit log before its first byte", async
   const taker = await api.withKey("taker", "*:admin");
   const newest = async () => (await api.ok("admin/events", { request: { cmd: "audit", count: 1000 } })).events.at(-1);
   for (const id of [api.nodeId, leader]) {
-    for (const [verb, action] of [["stream", "backup.download"], ["archive", "archive.download"]]) {
-      const response = await taker.at(id).open("POST", "/v1/control", { body: JSON.stringify({ argv: ["backup", verb] }) });
+    for (const [options, action] of [[[], "backup.download"], [["--with-archive"], "archive.download"]]) {
+      const response = await taker.at(id).open("POST", "/v1/control", { body: JSON.stringify({ argv: ["backup", "stream", ...options] }) });
       let text = "";
       response.on("data", (chunk) => { text += chunk.toString("latin1"); });
       await until(() => text.includes('{"exit":0'));
@@ -121,7 +121,7 @@ test("a download from any node is in the audit log before its first byte", async
   await taker.ok("cluster/invite", { id: 4, address: "127.0.0.1:1" });
   assert.deepEqual((await newest()).details, { node: 4, address: "127.0.0.1:1" });
   // An argument that is larger than an audit event must not stop the leader.
-  await taker.fetch("POST", "/v1/control", { body: JSON.stringify({ argv: ["backup", "archive", "--queue", "\x01".repeat(9000)] }) });
+  await taker.fetch("POST", "/v1/control", { body: JSON.stringify({ argv: ["backup", "stream", "--with-archive", "--queue", "\x01".repeat(9000)] }) });
   assert.equal(cluster.leader(), leader);
 });
 

@@ -5,7 +5,8 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster, program, until } from "./lib.mjs";
-import { byKey, holdfastctl, numbered, Topics } from "./subscriptions.mjs";
+import { HttpConnection, sqsRequest } from "./sqs_smq.mjs";
+import { byKey, EARLY, holdfastctl, numbered, Topics } from "./subscriptions.mjs";
 
 const t = new Topics();
 const path = (name) => join(t.cluster.dir, name);
@@ -148,6 +149,84 @@ test("a topic returns with its archive and bindings, and a subscription catches 
 
   await t.json(`topic restore ${topic} ${file} --as copy`);
   assert.deepEqual(await bindings("copy"), []);
+});
+
+async function subscribeWithSns(topic, queue) {
+  const key = { id: queue, secret: (await t.ask(`key create ${queue} --allow *:admin`)).secret };
+  const form = new URLSearchParams({ Action: "Subscribe", Protocol: "sqs", TopicArn: `arn:aws:sns:local:000000000000:${topic}`, Endpoint: `arn:aws:sqs:local:000000000000:${queue}` });
+  await until(async () => (await HttpConnection.once(t.cluster.info.nodes[t.node].sqs, sqsRequest(key, undefined, String(form), { service: "sns" }))).status === 200);
+}
+
+/** Checks that the queue delivers exactly these bodies in this order, and that it has missed nothing. */
+async function deliversOnce(name, expected) {
+  const got = bodies(await t.consume(name, expected.length));
+  assert.deepEqual(got.map((body) => JSON.parse(body).Message ?? body), expected, name);
+  const own = async () => (await t.ask("subscription list")).subscriptions.filter((s) => s.subscription === name);
+  await until(async () => (await own()).every((s) => s.state === "live" && s.missed === 0));
+  await until(async () => (await t.ask(`queue show ${name}`)).messages === 0);
+}
+
+const plain = (count, first) => numbered(count, first).map(({ body }) => ({ body, kind: body % 2 ? "odd" : "even" }));
+
+for (const [number, [what, options, steps]] of [
+  ["the topic and then the queues", [], ["-queues", "-topic", "topic", "queues"]],
+  ["the queues and then the topic", ["--with-archive"], ["-queues", "-topic", "queues", "topic"]],
+  ["only the queues", ["--no-secrets"], ["-queues", "queues"]],
+  ["only the topic", [], ["-topic", "topic"]],
+  ["the queues beside a new topic of the same name", [], ["-queues", "-topic", "new", "queues"]],
+].entries()) {
+  test(`subscriptions get each unread message once after a restore of ${what}`, async () => {
+    const names = ["behind", "paused", "odd", "sns", "live"].map((kind) => kind + number);
+    const [behind, paused, odd, sns, live] = names;
+    const topic = await t.pair(behind, "max-messages=4");
+    for (const name of [paused, live]) await t.json(`subscription create ${name} --topic ${topic}`);
+    for (const name of [odd, sns]) await t.json(`queue create ${name} max-messages=4`);
+    await t.json(`subscription bind ${odd} --topic ${topic} --kinds odd`);
+    await subscribeWithSns(topic, sns);
+    await t.publish(topic, plain(2));
+    await t.json(`subscription pause ${paused}`);
+    await t.publish(topic, plain(18, 2));
+    const file = await backup(...options);
+    for (const step of steps) {
+      if (step === "-queues") for (const name of names) await t.json(`queue delete ${name} --yes`);
+      if (step === "queues") for (const name of names) await t.json(`queue restore ${name} ${file}`);
+      if (step === "-topic") await t.json(`topic delete ${topic} --yes`);
+      if (step === "topic") await t.json(`topic restore ${topic} ${file}`);
+      if (step === "new") await t.json(`topic create ${topic}`).then(() => t.publish(topic, plain(22, 20)));
+    }
+    assert.equal((await bindings(topic)).find((s) => s.subscription === paused).state, "paused");
+    await t.json(`subscription resume ${paused}`);
+    if (!steps.includes("new")) await t.publish(topic, plain(22, 20));
+    await Promise.all(names.map((name) => deliversOnce(name, bodies(plain(42)).filter((body) => name !== odd || body % 2))));
+  });
+}
+
+test("a restored queue gets the rest of a running replay, with and without its topic", async () => {
+  const topic = await t.pair("again", "max-messages=4");
+  await t.publish(topic, plain(12));
+  await deliversOnce("again", bodies(plain(12)));
+  await t.json(`replay start --subscription again --from ${EARLY} --no-wait`);
+  await until(async () => (await t.show("again")).messages === 2);
+  const file = await backup("--queue", "again");
+  for (const hasTopic of [true, false]) {
+    await t.json("queue delete again --yes");
+    if (!hasTopic) await t.json(`topic delete ${topic} --yes`);
+    assert.equal((await t.json(`queue restore again ${file}`)).messages, hasTopic ? 2 : 12);
+    await deliversOnce("again", bodies(plain(12)));
+  }
+});
+
+test("a restore counts and reports the messages that neither the backup nor the archive has", async () => {
+  await t.json("topic create bare archive-max-bytes=0");
+  await t.json("subscription create gap --topic bare");
+  await t.json("subscription pause gap");
+  await t.publish("bare", plain(3));
+  const file = await backup();
+  await t.json("queue delete gap --yes");
+  await t.publish("bare", plain(4));
+  assert.match((await t.ctl(`queue restore gap ${file}`)).err, /'gap' has missed 7 messages of the topic 'bare'/);
+  assert.equal((await bindings("bare"))[0].missed, 7);
+  await until(async () => /has missed 7 messages/.test((await t.ctl("problems")).out));
 });
 
 test("only an administrator of the cluster can restore, also under a new name and over the admin port", async () => {

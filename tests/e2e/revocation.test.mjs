@@ -238,7 +238,7 @@ const HOLDINGS = {
     return () => stream.response.destroyed;
   } },
   "backup download": { credentials: ["bearer"], isDownload: true, acquire: (h) => download(h, "backup", "stream", "--queue", "large") },
-  "archive download": { credentials: ["bearer"], isDownload: true, acquire: (h) => download(h, "backup", "archive", "--queue", "long") },
+  "archive download": { credentials: ["bearer"], isDownload: true, acquire: (h) => download(h, "backup", "stream", "--with-archive", "--queue", "long") },
 };
 
 const rotatePassword = (h, ...options) => ctl("login", "rotate", h.role, "--queue", h.name, ...options);

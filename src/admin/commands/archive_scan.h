@@ -17,9 +17,9 @@
 
 /* Selects the segments to scan. */
 struct archive_scope {
-    uint64_t topic; /* The topic's queue number, or 0 for all topics. */
-    uint64_t from_ms;      /* The inclusive start of the time range. */
-    uint64_t before_ms;    /* The exclusive end, or 0 for no limit. */
+    uint64_t topic;     /* The topic's queue number, or 0 for all topics. */
+    uint64_t from_ms;   /* The inclusive start of the time range. */
+    uint64_t before_ms; /* The exclusive end, or 0 for no limit. */
 };
 
 enum segment_finding {

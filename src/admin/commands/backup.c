@@ -39,10 +39,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define APPLY_MS       30000
-#define SNAPSHOT_MS    60000 /* The timeout if a snapshot makes no progress. */
-#define PROGRESS_MS    500
-#define CHUNK_CHUNKS   4
+#define APPLY_MS     30000
+#define SNAPSHOT_MS  60000 /* The timeout if a snapshot makes no progress. */
+#define PROGRESS_MS  500
+#define CHUNK_CHUNKS 4
 
 static const char REVOKED[] =
     "the backup was aborted, because this node's disk is full and it had to delete "
@@ -103,7 +103,8 @@ struct backup {
 static uint64_t
 section_bytes(const struct backup_source *s, enum store_kind kind)
 {
-    bool is_present = s->sections[kind].segments.size > 0 || (kind == STORE_ARCHIVE && s->info.has_archives);
+    bool is_present = s->sections[kind].segments.size > 0 ||
+                      (kind == STORE_ARCHIVE && s->info.has_archives);
     return is_present ? backup_section_bytes(&s->sections[kind]) : 0;
 }
 
@@ -147,11 +148,11 @@ amend_cb(void *ctx, struct bytes *chunk)
     const struct backup_section *section = &s->sections[s->kind];
     char file[SEGMENT_FILE_BYTES];
     size_t count;
-    const struct listed_segment *segments =
-        backup_section_segments(section, &count);
+    const struct listed_segment *segments = backup_section_segments(section, &count);
     (void)chunk;
     if (section->at > 0)
-        backlog_pin_narrow(&s->pins[s->kind], segments + section->at, count - section->at);
+        backlog_pin_narrow(&s->pins[s->kind], segments + section->at,
+                           count - section->at);
     if (!section->is_damaged)
         return NULL;
     struct segment_name name = segments[section->at - 1].name;
@@ -163,7 +164,7 @@ amend_cb(void *ctx, struct bytes *chunk)
             s->error, sizeof s->error,
             "the backup was aborted, because %s/%s is missing or corrupt on this "
             "node: try again when the node has repaired it, or use another node",
-store_kind_name(s->kind), file);
+            store_kind_name(s->kind), file);
         if (s->node->replica != NULL)
             storage_mark_suspect(s->node->replica, s->kind, name);
     }
@@ -206,9 +207,9 @@ stream_of(struct backup *b)
     config_cluster_id(b->node->config, s->info.cluster_id);
     (void)snprintf(s->info.version, sizeof s->info.version, "%s", version_text());
     const struct control_stream_source source = {
-        .total_bytes =
-            backup_file_bytes(meta->size_bytes) +
-            section_bytes(s, STORE_BACKLOG) + section_bytes(s, STORE_ARCHIVE),
+        .total_bytes = backup_file_bytes(meta->size_bytes) +
+                       section_bytes(s, STORE_BACKLOG) +
+                       section_bytes(s, STORE_ARCHIVE),
         .fill_cb = fill_cb,
         .free_cb = free_cb,
         .ctx = s,
@@ -240,7 +241,8 @@ begin_stream(struct backup *b)
         disk_snapshot_reader_meta(b->source->snapshot_reader);
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++) {
         size_t count;
-        const struct listed_segment *segments = backup_section_segments(&b->source->sections[kind], &count);
+        const struct listed_segment *segments =
+            backup_section_segments(&b->source->sections[kind], &count);
         backlog_pin_narrow(&b->source->pins[kind], segments, count);
     }
     b->command->stream = stream_of(b);
@@ -270,7 +272,9 @@ add_segment(struct backup *b, enum store_kind kind, struct listed_segment listed
 {
     uint64_t queue = listed.name.queue;
     size_t count = b->queues.size / sizeof queue;
-    if (!b->is_filtered || (count > 0 && bsearch(&queue, b->queues.data, count, sizeof queue, compare_numbers) != NULL))
+    if (!b->is_filtered ||
+        (count > 0 &&
+         bsearch(&queue, b->queues.data, count, sizeof queue, compare_numbers) != NULL))
         bytes_put(&b->source->sections[kind].segments, &listed, sizeof listed);
 }
 
@@ -283,7 +287,10 @@ found_cb(void *ctx, const struct backlog_segment *g)
 static void
 segment_cb(void *ctx, uint64_t topic, const struct archive_segment *segment)
 {
-    add_segment(ctx, STORE_ARCHIVE, (struct listed_segment){.name = {topic, segment->start.position}, .size_bytes = segment->size_bytes, .crc = segment->crc});
+    add_segment(ctx, STORE_ARCHIVE,
+                (struct listed_segment){.name = {topic, segment->start.position},
+                                        .size_bytes = segment->size_bytes,
+                                        .crc = segment->crc});
 }
 
 static void
@@ -324,7 +331,8 @@ prepare_section(struct backup *b, struct backup_section *section)
         count = keep_unread(b, segments, count);
     section->segments.size = count * sizeof *segments;
     for (size_t i = 0; i < count; i++)
-        if (section->files.size(section->files.ctx, segments[i].name) < segments[i].size_bytes) {
+        if (section->files.size(section->files.ctx, segments[i].name) <
+            segments[i].size_bytes) {
             b->lacking[section->kind]++;
             b->lacking_name[section->kind] = segments[i].name;
         }
@@ -352,7 +360,8 @@ static void
 listed_cb(uv_work_t *work, int cancelled)
 {
     struct backup *b = work->data;
-    enum store_kind kind = b->lacking[STORE_BACKLOG] > 0 ? STORE_BACKLOG : STORE_ARCHIVE;
+    enum store_kind kind =
+        b->lacking[STORE_BACKLOG] > 0 ? STORE_BACKLOG : STORE_ARCHIVE;
     unsigned long long lacking = b->lacking[kind];
     enum status st = b->listed;
     (void)cancelled; /* The work is never cancelled. */
@@ -366,11 +375,10 @@ listed_cb(uv_work_t *work, int cancelled)
     else if (lacking > 0 && b->source->pins[kind].is_revoked)
         command_fail(end(b), EXIT_FAILED, "%s", REVOKED);
     else if (lacking > 0)
-        command_fail(
-            end(b), EXIT_REFUSED,
-            "this node is missing %llu %s segments: see '%s status', and try "
-            "again later or on another node",
-lacking, store_kind_name(kind), store_kind_name(kind));
+        command_fail(end(b), EXIT_REFUSED,
+                     "this node is missing %llu %s segments: see '%s status', and try "
+                     "again later or on another node",
+                     lacking, store_kind_name(kind), store_kind_name(kind));
     else
         begin_stream(b);
 }
@@ -537,7 +545,8 @@ announce(struct backup *b)
     char node[24];
     const char *queue = b->command->options.queue;
     const char *part = b->has_archives ? "archive" : "state";
-    (void)snprintf(node, sizeof node, "%llu", (unsigned long long)b->node->config->node_id);
+    (void)snprintf(node, sizeof node, "%llu",
+                   (unsigned long long)b->node->config->node_id);
     const char *const argv[] = {
         "backup", "position", part, node, queue != NULL ? "--queue" : NULL,
         queue,    NULL};
@@ -562,7 +571,8 @@ handle_backup_stream(struct command *command)
     b->source->node = n;
     b->has_archives = command->options.has_archive;
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        b->source->sections[kind] = (struct backup_section){.kind = kind, .files = store_dir(n->config->data_dir, kind)};
+        b->source->sections[kind] = (struct backup_section){
+            .kind = kind, .files = store_dir(n->config->data_dir, kind)};
     backlog_pin_all(n->replica, &b->source->pins[STORE_BACKLOG]);
     archive_pin_all(n->replica, &b->source->pins[STORE_ARCHIVE]);
     n->backup = b;

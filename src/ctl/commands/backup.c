@@ -215,7 +215,7 @@ download(struct download *d)
         return control_print(d->o, &d->reply);
     if (!d->reply.has_stream)
         return ctl_fail(d->o, CTL_FAILED, "cannot parse the node's reply");
-code = receive(d);
+    code = receive(d);
     return code == CTL_DONE ? receive_end(d) : code;
 }
 
@@ -305,8 +305,7 @@ static enum ctl_exit
 download_state(struct download *d)
 {
     ctl_progress_begin(&d->progress, "backup", PROGRESS_BYTES);
-    enum ctl_exit code =
-        download(d);
+    enum ctl_exit code = download(d);
     ctl_progress_end(&d->progress);
     return code;
 }

@@ -385,7 +385,8 @@ backup_cb(const struct options *o, void *ctx)
     struct options backup = *o;
     backup.queue = m->name;
     backup.given[OPTION_QUEUE] = true;
-    backup.given[OPTION_WITH_ARCHIVE] = backup.has_archive = name_is_topic(slice_from_text(m->name));
+    backup.given[OPTION_WITH_ARCHIVE] = backup.has_archive =
+        name_is_topic(slice_from_text(m->name));
     return backup_save(&backup, m->file);
 }
 

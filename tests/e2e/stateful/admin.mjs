@@ -11,7 +11,7 @@ import { adminRequest, sendAdminRequest } from "./websocket.mjs";
 
 // These commands have no OpenAPI operation. They take no arguments here, and other steps or tests cover them.
 const STREAM_COMMANDS = [
-  "backup stream", "backup state", "backup position", "backup archive", "backup overflow", "import begin", "import write", "import finish", "queue fence", "key export", "key import",
+  "backup stream", "backup position", "import begin", "import write", "import finish", "queue fence", "key export", "key import",
 ];
 const CONTROL_PATH = "/v1/control";
 // A password hash takes about 0.1 s of CPU time, so the run earns one hash in this many steps.

@@ -188,8 +188,8 @@ put_binding(uint64_t from_ms)
                                         .type = IMPORT_BINDING,
                                         .name = slice_from_text(TOPIC),
                                         .binding = {.queue = slice_from_text("demo"),
-                                                    .id.b[UUID_SIZE - 1] = 1,
-                                                    .position.from_ms = from_ms}});
+                                                    .id.b[UUID_SIZE - 1] = 1},
+                                        .topic.backup_ms = from_ms});
 }
 
 /* --- Messages --- */
