@@ -154,6 +154,7 @@ static struct queue_spec
 spec_of(const struct import_queue *from)
 {
     struct queue_spec spec = {.name = from->create.name, .tier = from->create.tier};
+    spec.may_be_reserved = name_is_durable(spec.name);
     memcpy(spec.settings, from->create.settings, sizeof spec.settings);
     memcpy(spec.logins, from->create.logins, sizeof spec.logins);
     return spec;

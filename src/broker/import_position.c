@@ -38,8 +38,10 @@ import_can_read_later(const struct queue *q,
     bool has_archive = topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;
     if (frame->message.stored.message.fields.is_replayed)
         return has_archive && sub != NULL && !sub->fields.position.is_paused;
+    /* A JMS subscriber loses its subscription if its access key is missing here. */
     if (sub == NULL)
-        return has_archive && topic->topic->subscription_count < LIMIT_SUBSCRIPTIONS;
+        return has_archive && !name_is_subscriber(slice_from_text(q->name)) &&
+               topic->topic->subscription_count < LIMIT_SUBSCRIPTIONS;
     return sub->fields.position.is_behind &&
            sub->fields.position.cursor.sequence <= sequence;
 }

@@ -127,7 +127,7 @@ temporary_has_ended(struct broker *b, const struct leader_queue *lq)
     bool is_empty = q->counts.messages == q->counts.dead;
     uint64_t owner = 0;
     enum node_lifetime lifetime;
-    if (b->is_awaiting_gateways)
+    if (b->is_awaiting_gateways || queue_is_importing(q))
         return false;
     if (name_is_subscriber(name))
         /* If a subscriber's topic was deleted, its queue remains until it is empty. The
