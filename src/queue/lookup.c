@@ -87,6 +87,15 @@ queue_dead_target(const struct state *s, const struct queue *q)
     return target == NULL || target->topic != NULL ? NULL : target;
 }
 
+bool
+queue_is_limit_suspended(const struct queue *q)
+{
+    const struct state *s = CONTAINER_OF(q->accounts, struct state, accounts);
+    return q->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY &&
+           q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 &&
+           queue_dead_target(s, q) == NULL;
+}
+
 uint64_t
 queue_dead_letters(const struct state *s, const struct queue *q)
 {

@@ -45,7 +45,8 @@ struct delivery_info {
     uint32_t deliveries_before;
     /* When the message's retention period last restarted, in seconds (rounded up) after
      * the message was accepted. 0 if it never restarted. It restarts when the message
-     * is redriven, is replayed or moves to a dedicated queue's dead-letter queue. */
+     * is redriven, is replayed or moves to the dead-letter queue of a dedicated or
+     * ordered queue. */
     uint32_t renewed_secs;
     /* The number of failed deliveries that count towards max-retries, up to
      * LIMIT_RETRIES. It restarts at 0 in a dead-letter queue and after a redrive. */
@@ -448,6 +449,10 @@ session_capacity_limit(bool is_link)
     return is_link ? LIMIT_LINK_CAPACITY : LIMIT_CAPACITY;
 }
 
+/* Returns true if q has exhaust-on=delivery and its dead-letter queue no longer exists.
+ * max-deliveries then has no effect, because SQS removes the whole RedrivePolicy. */
+bool queue_is_limit_suspended(const struct queue *q);
+
 /* Returns true if the message has reached max-deliveries and its queue has the setting
  * exhaust-on=delivery. The leader must then dead-letter or discard the message instead of
  * delivering it. */
@@ -457,7 +462,8 @@ message_is_exhausted(const struct message *m)
     const uint64_t *settings = m->queue->settings;
     return settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY &&
            settings[SETTING_MAX_DELIVERIES] > 0 &&
-           message_attempts(m) >= settings[SETTING_MAX_DELIVERIES];
+           message_attempts(m) >= settings[SETTING_MAX_DELIVERIES] &&
+           !queue_is_limit_suspended(m->queue);
 }
 
 /* Returns the time at which the message's retention period and time to live started. */

@@ -44,7 +44,7 @@ is_exhausted(const struct message *m, const struct requeue *how)
     if (m->state == MESSAGE_LEASED &&
         m->queue->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY)
         return false;
-    if (max_deliveries > 0)
+    if (max_deliveries > 0 && !queue_is_limit_suspended(m->queue))
         return message_attempts(m) >= max_deliveries;
     if (how->blame == BLAME_SOLO_LOSS)
         return max_retries > 0 && m->delivery.solo_losses + 1 >= LIMIT_SOLO_LOSSES;
@@ -276,9 +276,9 @@ message_dead_letter(struct state *s,
     position.delivery.retries = 0;
     position.delivery.shared_losses = position.delivery.solo_losses = 0;
     position.delivery.node_losses = 0;
-    /* Only a dedicated queue's dead letter starts a new retention period. For other queues
-     * the period continues, as in SQS. */
-    if (q->is_dedicated)
+    /* The dead letter of a dedicated or ordered (FIFO) queue starts a new retention period. For
+     * other queues the period continues, as in SQS. */
+    if (q->is_dedicated || keys_keep_order(q))
         position_renew(&position, &m->fields, how->now_ms);
     struct msg_history_event event = {how->now_ms, message_consumer(m),
                                       msg_history_kind_of_reason(reason)};

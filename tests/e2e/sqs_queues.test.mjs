@@ -37,6 +37,35 @@ async function query(form) {
 const attributes = async (QueueUrl, ...AttributeNames) => (await ok("GetQueueAttributes", { QueueUrl, AttributeNames })).Attributes ?? {};
 const set = (QueueUrl, Attributes) => ok("SetQueueAttributes", { QueueUrl, Attributes });
 
+/** Creates a queue whose messages move to the queue `dead` after one receive. */
+async function createPair(source, dead, Attributes = {}) {
+  await ok("CreateQueue", { QueueName: dead, Attributes });
+  await ok("CreateQueue", { QueueName: source, Attributes: { ...Attributes, RedrivePolicy: JSON.stringify({ deadLetterTargetArn: arn(dead), maxReceiveCount: 1 }) } });
+}
+
+/** Receives a message and makes it visible again. Returns undefined if there is none. */
+async function failOne(QueueUrl) {
+  const [m] = (await ok("ReceiveMessage", { QueueUrl, AttributeNames: ["All"] })).Messages ?? [];
+  if (m) await ok("ChangeMessageVisibility", { QueueUrl, ReceiptHandle: m.ReceiptHandle, VisibilityTimeout: 0 });
+  return m;
+}
+
+test("an exhausted message is delivered again if the dead-letter queue was deleted", async () => {
+  await createPair("orphan", "orphan-dead");
+  await ok("SendMessage", { QueueUrl: "orphan", MessageBody: "job" });
+  await failOne("orphan");
+  await ok("DeleteQueue", { QueueUrl: "orphan-dead" });
+  for (const count of ["2", "3"]) assert.equal((await failOne("orphan"))?.Attributes.ApproximateReceiveCount, count);
+});
+
+test("a FIFO dead letter has its message id as its deduplication id", async () => {
+  await createPair("jobs.fifo", "jobs-dead.fifo", { FifoQueue: "true" });
+  const { MessageId } = await ok("SendMessage", { QueueUrl: "jobs.fifo", MessageBody: "job", MessageGroupId: "g", MessageDeduplicationId: "d" });
+  assert.equal((await failOne("jobs.fifo")).Attributes.MessageDeduplicationId, "d");
+  assert.equal(await failOne("jobs.fifo"), undefined);
+  assert.equal((await failOne("jobs-dead.fifo")).Attributes.MessageDeduplicationId, MessageId);
+});
+
 test("tags are shared by both protocols and holdfastctl", async () => {
   const QueueUrl = "tagged";
   await ok("CreateQueue", { QueueName: QueueUrl, tags: { 'a "b"': "<é>", stage: "test" } });

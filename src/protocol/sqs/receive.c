@@ -238,6 +238,19 @@ put_topic_attributes(struct response_state *b, const struct api_message *m)
     }
 }
 
+/* A FIFO dead letter has its message id as its deduplication id. A client that sends it back
+ * would otherwise have it dropped as a duplicate of the original. */
+static void
+put_dedup_id(struct response_state *b, const struct api_message *m, struct slice dedup)
+{
+    char id[UUID_TEXT_SIZE];
+    if (b->is_fifo && m->source_queue[0] != '\0') {
+        uuid_format(&m->handle.id, id);
+        dedup = slice_of(id, sizeof id);
+    }
+    put_pair(b, "MessageDeduplicationId", dedup);
+}
+
 static void
 put_system(struct response_state *b,
            const struct api_message *m,
@@ -266,7 +279,7 @@ put_system(struct response_state *b,
         put_pair(b, "MessageGroupId",
                  slice_of(m->body->data + m->fields.body_size, m->fields.key_size));
     if ((wanted & WANT_DEDUP) != 0)
-        put_pair(b, "MessageDeduplicationId", stored->dedup);
+        put_dedup_id(b, m, stored->dedup);
     if ((wanted & WANT_SEQUENCE) != 0 && b->is_fifo &&
         (m->fields.envelope_size == 0 || m->fields.form != FORM_NATIVE))
         sqs_put_sequence(o, "Attribute", m->sequence);
