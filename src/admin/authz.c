@@ -3,6 +3,7 @@
 #include "admin/authz.h"
 
 #include "broker/access.h"
+#include "broker/dead_letters.h"
 #include "broker/quota.h"
 #include "broker/work.h"
 
@@ -173,6 +174,16 @@ caller_require(struct command *command, uint8_t permissions, const char *name)
     command_refuse(command, FAILURE_DENIED,
                    "this command requires the %s permission on '%s'", min, name);
     return false;
+}
+
+bool
+caller_require_shared(struct command *command,
+                      uint8_t permissions,
+                      const struct queue *q)
+{
+    const struct queue *dlq =
+        dead_letters_shared_queue(replica_state(command->node->replica), q);
+    return dlq == NULL || caller_require(command, permissions, dlq->name);
 }
 
 bool

@@ -53,6 +53,12 @@ const char *caller_controlling_topic(const struct command *command,
 bool
 caller_require(struct command *command, uint8_t permissions, const char *name) MUST_USE;
 
+/* Works like caller_require() for the shared dead-letter queue of q (broker/dead_letters.h).
+ * Returns true if q has none. */
+bool caller_require_shared(struct command *command,
+                           uint8_t permissions,
+                           const struct queue *q) MUST_USE;
+
 /* Returns the tenant that is charged for the command (queue/tenant.h), without adding a reference.
  * Returns NULL for the operator, or if the caller's access key or queue no longer exists. */
 struct tenant *command_tenant(const struct command *command);

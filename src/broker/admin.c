@@ -10,6 +10,7 @@
 #include "broker/audit.h"
 #include "broker/authz.h"
 #include "broker/broker.h"
+#include "broker/dead_letters.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/events.h"
@@ -354,6 +355,26 @@ changes_queue(enum admin_command command)
            command == ADMIN_PURGE;
 }
 
+/* Returns 0, or the reason why the request cannot cover all dead letters of the client's queue. */
+static unsigned
+check_dead_letters(struct broker *b,
+                   const struct client *c,
+                   const struct admin_fields *fields)
+{
+    const struct queue *q = c->lq->queue;
+    const struct queue *dlq = dead_letters_shared_queue(b->state, q);
+    if (!authz_covers_shared(fields))
+        return 0;
+    if (!authz_allow_shared(b, client_credential(c), q,
+                            authz_needed_for(fields->command)))
+        return FAILURE_DENIED;
+    if (dlq != NULL && queue_is_fenced(dlq) && changes_queue(fields->command))
+        return FAILURE_MOVING;
+    return fields->command != ADMIN_HISTORY && dead_letters_are_foreign(b->state, q)
+               ? FAILURE_IS_DLQ
+               : 0;
+}
+
 void
 admin_handle(struct broker *b, struct client *c, struct request *r)
 {
@@ -363,6 +384,11 @@ admin_handle(struct broker *b, struct client *c, struct request *r)
     }
     if (queue_is_fenced(c->lq->queue) && changes_queue(r->admin->command)) {
         refuse(b, c, r, lowest(r, FAILURE_MOVING));
+        return;
+    }
+    unsigned code = check_dead_letters(b, c, r->admin);
+    if (code != 0) {
+        refuse(b, c, r, lowest(r, code));
         return;
     }
     switch (r->admin->command) {
@@ -399,7 +425,7 @@ admin_handle(struct broker *b, struct client *c, struct request *r)
     case ADMIN_GETCFG:
         break;
     }
-    unsigned code = read_command(b, c, r);
+    code = read_command(b, c, r);
     if (code != 0)
         refuse_or_park(b, c, r, code);
     else
@@ -502,7 +528,7 @@ admin_bulk(struct broker *b, struct client *c, struct request *r)
 {
     uint64_t required_batch = 0;
     bool needs_task = r->admin->command == ADMIN_REDRIVE && !r->admin->bulk.is_dry &&
-                      c->lq->queue->is_dedicated;
+                      queue_dead_target(b->state, c->lq->queue) != NULL;
     unsigned code = r->code != 0 ? r->code
                     : needs_task ? FAILURE_NEEDS_TASK
                                  : code_of(run_bulk(b, c, r, &required_batch));

@@ -2,7 +2,6 @@
 #include "broker/admin_read.h"
 
 #include "base/mem.h"
-#include "broker/dead_letters.h"
 #include "broker/internal.h"
 #include "broker/message_history.h"
 #include "broker/stats.h"
@@ -11,6 +10,9 @@
 #include "queue/message_history.h"
 
 #include <string.h>
+
+/* A page ends after it has skipped this many messages of a shared dead-letter queue. */
+#define SKIPPED_MAX (2 * LIMIT_BULK_MESSAGES)
 
 static bool
 is_of_dlq(enum admin_command command)
@@ -39,6 +41,8 @@ admin_find_message(struct broker *b,
         return FAILURE_NO_MESSAGE;
     if (command == ADMIN_HISTORY)
         flags |= FIND_DEAD;
+    if (r->admin->is_detailed)
+        flags |= FIND_SHARED;
     if (command == ADMIN_DELMSG || command == ADMIN_DELDLQMSG)
         flags |= FIND_PAGE_IN | FIND_TO_DELETE;
     else if (command == ADMIN_MOVETODLQ)
@@ -150,12 +154,21 @@ fill_page(struct broker *b, struct scan_range *range, struct page *page)
 {
     struct reply *reply = page->reply;
     struct scan_progress progress = {.is_end = false};
+    uint32_t skipped = 0;
     range->after = &page->fields->cursor;
     while (!progress.is_end && !is_full(page)) { /* bound: the cached scan windows */
         enum status status = scan_range(b, range, add_row_cb, page, &progress);
         if (status != ST_OK)
             return status;
         page->fields->cursor = progress.seen;
+        skipped += progress.skipped;
+        if (skipped < SKIPPED_MAX || progress.is_end || is_full(page))
+            continue;
+        /* A client can continue only a forward listing. */
+        if (range->is_backward)
+            return ST_TIMEOUT;
+        reply->id = progress.seen;
+        break;
     }
     reply->has_more = !progress.is_end && !range->is_backward;
     for (uint32_t i = 0; range->is_backward && i < reply->row_count / 2; i++) {
@@ -176,13 +189,15 @@ admin_read_list(struct broker *b, const struct leader_queue *lq, struct request 
     const struct queue *q = lq->queue;
     struct reply *reply = &r->reply;
     bool is_dead = is_of_dlq(fields->command);
-    struct scan_range range = scan_range_of(b->state, q, is_dead);
+    struct scan_range range = is_dead && fields->is_detailed
+                                  ? scan_range_of_all_dead(b->state, q)
+                                  : scan_range_of(b->state, q, is_dead);
     uint32_t max = fields->count < LIMIT_LIST_COUNT ? fields->count : LIMIT_LIST_COUNT;
     struct page page = {fields, reply, filter_of(&fields->bulk, b->clock.time_ms), max,
                         fields->is_before ? max : LIMIT_BULK_MESSAGES};
     range.is_backward = fields->is_before;
     if (reply->rows == NULL) {
-        uint64_t all = is_dead ? dead_letters_count(b->state, q)
+        uint64_t all = is_dead ? queue_dead_letters(b->state, q)
                                : q->counts.messages - q->counts.dead;
         reply->shape = REPLY_LIST;
         reply->is_detailed = fields->is_detailed;
@@ -190,7 +205,8 @@ admin_read_list(struct broker *b, const struct leader_queue *lq, struct request 
             return 0;
         /* If the queue has paged-out messages, allocate a full page of rows, because
          * more messages can arrive while the request waits for the disk. */
-        size_t capacity = all < max && range.queue->counts.paged == 0 ? all : max;
+        size_t capacity =
+            all < max && range.queue->counts.paged + q->counts.paged == 0 ? all : max;
         reply->rows = mem_try_calloc(capacity, sizeof *reply->rows);
         if (reply->rows == NULL)
             return FAILURE_NO_MEMORY;

@@ -6,6 +6,7 @@
 #include "broker/access.h"
 #include "broker/api.h"
 #include "broker/client.h"
+#include "broker/dead_letters.h"
 #include "broker/internal.h"
 #include "broker/lease.h"
 #include "broker/session.h"
@@ -153,6 +154,25 @@ authz_allow(struct broker *b, const struct client *c, enum admin_command command
 }
 
 bool
+authz_allow_shared(struct broker *b,
+                   struct credential credential,
+                   const struct queue *q,
+                   uint8_t needed)
+{
+    const struct queue *dlq = dead_letters_shared_queue(b->state, q);
+    bool is_password = credential.key == KEY_NONE && credential_pack(credential) != 0;
+    return dlq == NULL ||
+           (!is_password && permits(b, credential, dlq->name, ROLE_ADMIN, needed));
+}
+
+bool
+authz_covers_shared(const struct admin_fields *fields)
+{
+    return fields->is_detailed || fields->command == ADMIN_REDRIVE ||
+           (fields->command == ADMIN_PURGE && fields->bulk.scope == BULK_DLQ);
+}
+
+bool
 authz_allow_role(struct broker *b,
                  struct credential credential,
                  const char *queue,
@@ -239,6 +259,8 @@ static bool
 permits_task(struct broker *b, const struct queue *q, const struct queue_task *task)
 {
     return permits(b, task->credential, q->name, ROLE_ADMIN, ACCESS_MANAGE) &&
+           (task->kind != TASK_REDRIVE ||
+            authz_allow_shared(b, task->credential, q, ACCESS_MANAGE)) &&
            (task->credential.key < KEY_FIRST ||
             may_move_to(access_key_of(keys_of(b), task->credential),
                         slice_from_text(task->target_name)));

@@ -42,6 +42,15 @@ authz_actor(const struct broker *b, const struct client *c, struct actor *ret_ac
 uint8_t authz_needed_for(enum admin_command command);
 /* Returns true if the client may run the command on the queue that it logged in to. */
 bool authz_allow(struct broker *b, const struct client *c, enum admin_command command);
+/* Returns true if q has no shared dead-letter queue (broker/dead_letters.h), or if the
+ * credential has any of the `needed` permissions on that queue. A password of q has none. */
+bool authz_allow_shared(struct broker *b,
+                        struct credential credential,
+                        const struct queue *q,
+                        uint8_t needed);
+/* Returns true if the request concerns the dead letters in a shared dead-letter queue too. The
+ * requests of the base protocol do not. */
+bool authz_covers_shared(const struct admin_fields *fields);
 /* Returns true if the credential is valid and allows the role on the named queue, which
  * must exist if the credential is a queue password. An access key needs the publish
  * permission for a publisher, consume for a subscriber, and any permission in

@@ -30,8 +30,16 @@
 #include <assert.h>
 #include <string.h>
 
-/* The result of find_matches(), which searches for the messages to redrive or purge. */
+/* An operation concerns the named queue, and possibly its dead-letter queue. */
+enum { IN_QUEUE, IN_DLQ, PLACES };
+
+/* The messages to redrive or purge that find_matches() has found in one queue. */
 struct found {
+    struct leader_queue
+        *lq; /* The queue that contains the messages, or NULL if unused. */
+    /* If lq is a shared dead-letter queue, the queue whose dead letters are selected. */
+    const struct queue *source;
+    uint64_t count; /* The matches, including those of durability 0. */
     /* The fields of the log record, which select the messages by id range and
      * filters. Their `count` includes only durable messages, because followers have
      * no others. */
@@ -48,12 +56,13 @@ static bool
 leader_selects(const struct found *found, const struct message *m)
 {
     return !(found->fields.is_redrive && m->is_damaged) &&
+           (found->source == NULL || dead_letters_include(found->source, m)) &&
            msg_history_has_text(m, found->text);
 }
 
 /* The state of find_matches(). */
 struct search {
-    struct found *found;
+    struct found *found; /* An array of PLACES elements. */
     struct bulk_result *result;
     uint64_t max;
     uint32_t examined;
@@ -64,13 +73,16 @@ static enum scan_action
 add_match_cb(void *ctx, struct message *m)
 {
     struct search *search = ctx;
-    struct found *found = search->found;
+    struct found *found =
+        &search
+             ->found[m->queue == search->found[IN_QUEUE].lq->queue ? IN_QUEUE : IN_DLQ];
     if (search->examined == LIMIT_BULK_MESSAGES || search->result->count == search->max)
         return SCAN_STOP;
     search->examined++;
     if (!bulk_matches(&found->fields, m) || !leader_selects(found, m))
         return SCAN_CONTINUE;
-    if (search->result->count++ == 0)
+    search->result->count++;
+    if (found->count++ == 0)
         found->fields.first = m->id;
     found->fields.last = m->id;
     found->fields.count += m->fields.durability > 0;
@@ -83,38 +95,38 @@ add_match_cb(void *ctx, struct message *m)
  * them in. Has the errors of scan_range(). */
 static enum status
 find_matches(struct broker *b,
-             const struct queue *q,
+             struct scan_range range,
              const struct bulk *bulk,
              bool is_dry,
-             struct found *found,
+             struct found found[PLACES],
              struct bulk_result *result)
 {
     struct search search = {found, result, bulk->max == 0 ? UINT64_MAX : bulk->max, 0,
                             is_dry};
     struct uuid after = bulk->only != NULL ? *bulk->only : bulk->after;
     bool has_after = bulk->only != NULL ? scan_step_id(&after, true) : bulk->has_after;
-    struct scan_range range = {
-        .queue = q,
-        .is_dead = bulk->states == BULK_STATE_DEAD,
-        .is_resident_only = bulk->is_expiry || bulk->only != NULL,
-        .after = has_after ? &after : NULL,
-        .last = &result->last,
-        .may_page_in = !is_dry,
-        .need = bulk->is_redrive ? MEMORY_STORE : MEMORY_DELETE,
-    };
+    range.is_resident_only = bulk->is_expiry || bulk->only != NULL;
+    range.after = has_after ? &after : NULL;
+    range.last = &result->last;
+    range.may_page_in = !is_dry;
+    range.need = bulk->is_redrive ? MEMORY_STORE : MEMORY_DELETE;
     struct scan_progress progress;
-    uint64_t paged = q->counts.paged;
+    const struct queue *q = found[IN_QUEUE].lq->queue;
+    uint64_t paged = q->counts.paged + range.queue->counts.paged;
     enum status status = scan_range(b, &range, add_match_cb, &search, &progress);
     result->has_more = status != ST_OK || !progress.is_end;
     if (result->has_more || search.examined > 0)
         result->seen = progress.seen;
-    if (status != ST_OK || q->counts.paged == paged)
+    if (status != ST_OK || q->counts.paged + range.queue->counts.paged == paged)
         return status;
-    /* A page-in can discard a duplicate or dead-letter a corrupt message, so find the
+    /* A page-in can discard a duplicate, change the id of a copy or dead-letter a corrupt message, so find the
      * matches again. */
     range.is_resident_only = true;
-    range.last = &result->seen;
-    result->count = found->fields.count = search.examined = 0;
+    struct uuid last = scan_copy_bound(&result->seen, true);
+    range.last = &last;
+    result->count = search.examined = 0;
+    for (unsigned i = 0; i < PLACES; i++)
+        found[i].count = found[i].fields.count = 0;
     return scan_range(b, &range, add_match_cb, &search, &progress);
 }
 
@@ -142,10 +154,11 @@ count_in_states(const struct queue_counts *counts, uint8_t states)
  * Returns the number of their messages. */
 static uint64_t
 drop_segments(struct broker *b,
-              struct leader_queue *lq,
+              const struct found *found,
               const struct bulk *bulk,
               const struct uuid *last)
 {
+    struct leader_queue *lq = found->lq;
     struct bytes ids = {0};
     uint32_t count = 0;
     for (struct tree_node *n = tree_first(&lq->queue->segments);
@@ -155,7 +168,7 @@ drop_segments(struct broker *b,
         unsigned state =
             g->stream.kind == BACKLOG_DEAD ? BULK_STATE_DEAD : BULK_STATE_WAITING;
         work_charge(b, WORK_VISIT_STEPS);
-        if ((bulk->states & state) == 0 || uuid_compare(&g->max_id, last) > 0 ||
+        if ((found->fields.states & state) == 0 || uuid_compare(&g->max_id, last) > 0 ||
             (bulk->has_after && uuid_compare(&g->min_id, &bulk->after) <= 0))
             continue;
         bytes_put(&ids, &g->id, sizeof g->id);
@@ -293,56 +306,83 @@ decide(struct broker *b,
     uint64_t timestamp_ms = b->clock.time_ms;
     if (found->fields.count > 0 || is_audited)
         timestamp_ms = batch_begin_now(b, found->is_sync || is_audited);
-    if (found->text == NULL && !found->fields.is_redrive)
+    if (found->text == NULL && found->source == NULL && !found->fields.is_redrive)
         decide_bulk(b, lq, &found->fields, timestamp_ms);
     else
         decide_stretches(b, lq, found, timestamp_ms);
 }
 
-/* Runs one step on the queue that contains the messages. */
+/* Changes the matches in one queue, and accounts for them and for the `dropped` messages. */
+static void
+apply_found(struct broker *b,
+            const struct bulk *bulk,
+            const struct found *found,
+            uint64_t dropped)
+{
+    struct queue *q = found->lq->queue;
+    uint64_t count = found->count + dropped;
+    if (found->count > 0)
+        decide(b, found->lq, found, !bulk->is_expiry);
+    if (count == 0)
+        return;
+    if (!bulk->is_expiry)
+        audit_bulk(b, q, &found->fields, found->text != NULL, count);
+    if (bulk->is_redrive)
+        q->totals.redriven += count;
+    if ((found->fields.states & BULK_STATE_IN_FLIGHT) != 0)
+        update_consumers(b, found->lq);
+}
+
+/* Runs one step on the queues of the range. */
 static enum status
 run_step(struct broker *b,
-         struct leader_queue *lq,
+         const struct scan_range *range,
          const struct bulk *bulk,
          bool is_dry,
          struct bulk_result *result)
 {
-    struct queue *q = lq->queue;
-    struct found found = {
-        .fields = {.states = bulk->states,
-                   .reasons = bulk->reasons,
-                   .is_redrive = bulk->is_redrive,
-                   .removal = bulk->is_expiry ? REMOVED_EXPIRED : REMOVED_DELETED,
-                   .before_ms = bulk->before_ms,
-                   .key = bulk->key},
-        .text = bulk->text};
-    uint64_t dropped = 0;
+    const struct queue *q = range->source != NULL ? range->source : range->queue;
+    const unsigned places = range->source != NULL ? PLACES : 1;
+    struct found found[PLACES] = {
+        {.lq = leader_queue_of(q),
+         .fields = {.states = bulk->states,
+                    .reasons = bulk->reasons,
+                    .is_redrive = bulk->is_redrive,
+                    .removal = bulk->is_expiry ? REMOVED_EXPIRED : REMOVED_DELETED,
+                    .before_ms = bulk->before_ms,
+                    .key = bulk->key},
+         .text = bulk->text}};
+    uint64_t dropped[PLACES] = {0};
+    if (range->source != NULL) {
+        found[IN_DLQ] = found[IN_QUEUE];
+        found[IN_DLQ].lq = leader_queue_of(range->queue);
+        found[IN_DLQ].source = q->is_dedicated ? NULL : q;
+        found[IN_DLQ].fields.states =
+            BULK_STATE_WAITING | (bulk->is_redrive ? 0 : BULK_STATE_IN_FLIGHT);
+    }
     if (is_dry && purges_all(bulk) && !bulk->has_after && !bulk->has_last &&
-        q->counts.paged > 0) {
-        result->count = count_in_states(&q->counts, bulk->states);
+        range->queue->counts.paged > 0 && found[IN_DLQ].source == NULL) {
+        for (unsigned i = 0; i < places; i++)
+            result->count +=
+                count_in_states(&found[i].lq->queue->counts, found[i].fields.states);
         result->seen = result->last;
         return ST_OK;
     }
-    if (!is_dry && purges_all(bulk))
-        dropped = drop_segments(b, lq, bulk, &result->last);
+    for (unsigned i = 0; i < places; i++)
+        if (!is_dry && purges_all(bulk) && found[i].source == NULL)
+            dropped[i] = drop_segments(b, &found[i], bulk, &result->last);
     /* If segments were dropped, return their message count even if the scan is not done
      * or has failed. The next call repeats the scan. */
-    enum status status = find_matches(b, q, bulk, is_dry, &found, result);
-    if (is_dry || (status != ST_OK && dropped == 0))
+    enum status status = find_matches(b, *range, bulk, is_dry, found, result);
+    if (is_dry || (status != ST_OK && dropped[IN_QUEUE] + dropped[IN_DLQ] == 0))
         return status;
-    if (!bulk_decodes(q, &found.fields))
-        return ST_CORRUPT;
-    if (result->count > 0)
-        decide(b, lq, &found, !bulk->is_expiry);
-    result->count += dropped;
-    if (result->count == 0)
-        return ST_OK;
-    if (!bulk->is_expiry)
-        audit_bulk(b, q, &found.fields, found.text != NULL, result->count);
-    if (bulk->is_redrive)
-        q->totals.redriven += result->count;
-    if ((bulk->states & BULK_STATE_IN_FLIGHT) != 0)
-        update_consumers(b, lq);
+    for (unsigned i = 0; i < places; i++)
+        if (!bulk_decodes(found[i].lq->queue, &found[i].fields))
+            return ST_CORRUPT;
+    for (unsigned i = 0; i < places; i++) {
+        apply_found(b, bulk, &found[i], dropped[i]);
+        result->count += dropped[i];
+    }
     return ST_OK;
 }
 
@@ -364,25 +404,19 @@ bulk_execute(struct broker *b,
              struct bulk_result *ret_result)
 {
     assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
-    if (queue_is_fenced(lq->queue) && !is_dry)
+    struct scan_range range = {.queue = lq->queue,
+                               .is_dead = bulk->states == BULK_STATE_DEAD};
+    /* Automatic expiry ignores the dead-letter queue, which has its own retention. */
+    if (range.is_dead && !bulk->is_expiry && (is_dry || !bulk->is_redrive))
+        range = scan_range_of_all_dead(b->state, lq->queue);
+    if ((queue_is_fenced(lq->queue) || queue_is_fenced(range.queue)) && !is_dry)
         return ST_CLOSED;
-    /* A subscription's dead letters are in NAME.dlq, so operate on that queue.
-     * Automatic expiry is the exception, because NAME.dlq has its own retention. */
-    const struct queue *dlq = dead_letters_queue(b->state, lq->queue);
-    struct bulk there = *bulk;
-    if (dlq != NULL && bulk->states == BULK_STATE_DEAD && !bulk->is_expiry &&
-        (is_dry || !bulk->is_redrive)) {
-        there.states = bulk->is_redrive ? BULK_STATE_WAITING
-                                        : BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT;
-        bulk = &there;
-        lq = leader_queue_of(dlq);
-    }
     struct bulk_result result = {.last = bulk->last};
     if (bulk->only != NULL)
         result.last = *bulk->only;
     else if (!bulk->has_last)
-        result.last = scan_max_id(lq->queue, bulk->states == BULK_STATE_DEAD);
-    enum status status = run_step(b, lq, bulk, is_dry, &result);
+        result.last = scan_last_id(&range);
+    enum status status = run_step(b, &range, bulk, is_dry, &result);
     if (status != ST_OK)
         return status;
     /* Most of a subscription's backlog is in the archive. Skip that part too, because
@@ -390,7 +424,7 @@ bulk_execute(struct broker *b,
     if (lq->queue->subscription_count > 0 && !is_dry && begins_complete_purge(bulk))
         subscriptions_skip_lag(b, lq->queue);
     result.batch = batch_barrier(b);
-    dispatch(b, lq);
+    dispatch(b, leader_queue_of(range.queue));
     *ret_result = result;
     return ST_OK;
 }

@@ -7,6 +7,28 @@ dead_letters_queue(const struct state *s, const struct queue *q)
     return q->is_dedicated ? queue_dead_target(s, q) : NULL;
 }
 
+struct queue *
+dead_letters_shared_queue(const struct state *s, const struct queue *q)
+{
+    return q->is_dedicated ? NULL : queue_dead_target(s, q);
+}
+
+bool
+dead_letters_include(const struct queue *q, const struct message *m)
+{
+    if (m->queue == q)
+        return m->state == MESSAGE_DEAD;
+    return m->state != MESSAGE_DEAD &&
+           (q->is_dedicated || m->delivery.source_queue == q->number);
+}
+
+bool
+dead_letters_are_foreign(const struct state *s, const struct queue *q)
+{
+    return q->counts.messages > 0 && queue_dead_letters(s, q) == 0 &&
+           queue_is_dead_target(s, q);
+}
+
 uint64_t
 dead_letters_count(const struct state *s, const struct queue *q)
 {

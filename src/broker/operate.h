@@ -52,8 +52,8 @@ struct bulk_result {
  * true, the matching messages are only counted. A purge without a filter or a maximum
  * also drops entire segments of paged-out messages, without reading them.
  *
- * A subscription's dead letters are in its queue NAME.dlq, where this function counts
- * or purges them. Redriving them requires a task (broker/task.h).
+ * The function also counts or purges the queue's dead letters in its dead-letter queue
+ * (broker/dead_letters.h). Redriving those requires a task (broker/task.h).
  *
  * Returns ST_NOTLEADER, ST_NOTFOUND if the queue does not exist, or ST_FULL for a
  * redrive when the disks are full. Returns ST_NOMEM for a redrive if dead letters are paged out

@@ -5,6 +5,7 @@
 #include "broker/dead_letters.h"
 #include "broker/internal.h"
 #include "broker/page_records.h"
+#include "queue/envelope.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -27,6 +28,8 @@ struct visit {
     /* If set, the scan ends before an entry that would not fit into memory. */
     bool checks_first;
     bool lacks_memory;
+    const struct queue *source; /* See scan_range.source. */
+    uint32_t skipped;
 };
 
 static struct stored_message
@@ -155,13 +158,29 @@ scan_step_id(struct uuid *id, bool is_backward)
     return false;
 }
 
+struct uuid
+scan_copy_bound(const struct uuid *id, bool is_upper)
+{
+    struct uuid bound = *id;
+    memset(bound.b + SUBSCRIPTION_MASK_AT, is_upper ? 0xff : 0,
+           UUID_SIZE - SUBSCRIPTION_MASK_AT);
+    return bound;
+}
+
+struct scan_range
+scan_range_of_all_dead(const struct state *s, const struct queue *q)
+{
+    const struct queue *dlq = queue_dead_target(s, q);
+    return dlq != NULL ? (struct scan_range){.queue = dlq, .source = q}
+                       : (struct scan_range){.queue = q, .is_dead = true};
+}
+
 struct scan_range
 scan_range_of(const struct state *s, const struct queue *q, bool is_dead)
 {
-    const struct queue *dlq = is_dead ? dead_letters_queue(s, q) : NULL;
-    /* A subscription has no paged-out messages of its own. */
-    return dlq != NULL ? (struct scan_range){.queue = dlq, .also = &q->dead}
-                       : (struct scan_range){.queue = q, .is_dead = is_dead};
+    return is_dead && q->is_dedicated
+               ? scan_range_of_all_dead(s, q)
+               : (struct scan_range){.queue = q, .is_dead = is_dead};
 }
 
 /* Converts a range into a selection. Returns false if the range is empty. */
@@ -170,6 +189,8 @@ select_range(const struct scan_range *range, struct scan_selection *s)
 {
     *s = (struct scan_selection){.class = range->class,
                                  .queue = range->queue->number,
+                                 .source =
+                                     range->source != NULL ? range->source->number : 0,
                                  .has_live = !range->is_dead,
                                  .has_dead = range->is_dead,
                                  .is_backward = range->is_backward,
@@ -217,7 +238,7 @@ resident_at(const struct tree_node *node, const struct scan_selection *s)
 }
 
 /* Performs one step of a merge of three sources: the queue, the second queue
- * (`also`), and the messages that were read from disk (the scan window). Returns the
+ * (`source`), and the messages that were read from disk (the scan window). Returns the
  * source whose next message comes first in the direction of the scan, and stores
  * that message's id in ret_id. Returns the sentinel SOURCES if no source has another
  * message in the selected range. */
@@ -245,8 +266,27 @@ nearest_source(struct tree_node *const next[SOURCES],
     return nearest;
 }
 
+/* Returns true if the message at this node is in a shared dead-letter queue, and does not belong
+ * to the queue whose dead letters are scanned. */
+static bool
+is_foreign(const struct visit *visit, enum source source, const struct tree_node *node)
+{
+    if (visit->source == NULL || visit->source->is_dedicated)
+        return false;
+    if (source != SOURCE_WINDOW)
+        return !dead_letters_include(visit->source,
+                                     CONTAINER_OF(node, struct message, in_ids));
+    const struct window_entry *entry =
+        CONTAINER_OF(node, struct window_entry, in_window);
+    struct stored_message stored = decode(entry);
+    stored.message.queue = state_queue(visit->b->state, entry->queue);
+    return !dead_letters_include(visit->source, &stored.message);
+}
+
 /* Visits the selected messages of all sources. Returns false if the callback has ended
- * the scan. */
+ * the scan. The callback cannot limit the messages that are skipped, so a scan with such messages
+ * also ends after LIMIT_BULK_MESSAGES. A skipped message does not advance *seen, because the next
+ * message can have the same id. */
 static bool
 merge(struct visit *visit,
       struct tree_node *next[SOURCES],
@@ -255,8 +295,22 @@ merge(struct visit *visit,
 {
     enum source source;
     struct uuid id;
-    while ((source = nearest_source(next, s, &id)) != SOURCES) {
+    struct uuid previous = {{0}};
+    for (uint32_t count = 0; (source = nearest_source(next, s, &id)) != SOURCES;
+         count++) {
         struct tree_node *node = next[source];
+        if (visit->skipped > 0 && count >= LIMIT_BULK_MESSAGES &&
+            uuid_compare(&id, &previous) != 0) {
+            *seen = previous;
+            return false;
+        }
+        previous = id;
+        next[source] = s->is_backward ? tree_prev(node) : tree_next(node);
+        if (is_foreign(visit, source, node)) {
+            visit->skipped++;
+            work_charge(visit->b, WORK_VISIT_STEPS);
+            continue;
+        }
         enum scan_action action =
             source == SOURCE_WINDOW ? visit_entry(visit, node)
                                     : visit->visit_cb(visit->ctx, resident_at(node, s));
@@ -264,7 +318,6 @@ merge(struct visit *visit,
             return false;
         *seen = id;
         work_charge(visit->b, WORK_VISIT_STEPS);
-        next[source] = s->is_backward ? tree_prev(node) : tree_next(node);
     }
     return true;
 }
@@ -277,8 +330,12 @@ scan_range(struct broker *b,
            struct scan_progress *ret_progress)
 {
     const struct queue *q = range->queue;
-    struct visit visit = {b, visit_cb, ctx, .need = range->need,
-                          .checks_first = range->may_page_in};
+    struct visit visit = {b,
+                          visit_cb,
+                          ctx,
+                          .need = range->need,
+                          .checks_first = range->may_page_in,
+                          .source = range->source};
     struct window_view view = {.entries = NULL};
     struct scan_selection s;
     *ret_progress = (struct scan_progress){.is_end = true};
@@ -286,7 +343,9 @@ scan_range(struct broker *b,
         ret_progress->seen = *range->after;
     if (!select_range(range, &s))
         return ST_OK;
-    if (!range->is_resident_only && q->segments.count > 0) {
+    if (!range->is_resident_only &&
+        (q->segments.count > 0 ||
+         (range->source != NULL && range->source->segments.count > 0))) {
         enum status status = scan_window_request(b, &s, &view);
         if (status != ST_OK)
             return status;
@@ -296,8 +355,8 @@ scan_range(struct broker *b,
             s.is_by_position
                 ? seek_waiting(q, &s)
                 : seek_resident(range->is_dead ? &q->dead : &q->messages, &s)};
-    if (range->also != NULL)
-        next[SOURCE_ALSO] = seek_resident(range->also, &s);
+    if (range->source != NULL)
+        next[SOURCE_ALSO] = seek_resident(&range->source->dead, &s);
     if (view.entries != NULL)
         next[SOURCE_WINDOW] = scan_window_seek(
             view.entries, s.is_backward ? &s.high : &s.low, s.is_backward);
@@ -306,6 +365,7 @@ scan_range(struct broker *b,
     struct uuid start = ret_progress->seen;
     bool is_complete = merge(&visit, next, &s, &ret_progress->seen);
     ret_progress->is_end = is_complete && !view.is_partial;
+    ret_progress->skipped = visit.skipped;
     assert(range->may_page_in || visit.wanted.size == 0);
     if (visit.lacks_memory && uuid_compare(&start, &ret_progress->seen) == 0)
         return ST_NOMEM;
@@ -330,6 +390,14 @@ scan_max_id(const struct queue *q, bool is_dead)
             max = g->max_id;
     }
     return max;
+}
+
+struct uuid
+scan_last_id(const struct scan_range *range)
+{
+    struct uuid last = scan_max_id(range->queue, range->is_dead);
+    struct uuid own = range->source != NULL ? scan_max_id(range->source, true) : last;
+    return scan_copy_bound(uuid_compare(&own, &last) > 0 ? &own : &last, true);
 }
 
 /* --- Ids --- */
@@ -407,27 +475,40 @@ keep_cb(void *ctx, struct message *m)
     return SCAN_KEEP;
 }
 
-enum status
-scan_find(struct broker *b,
-          const struct queue *q,
-          const struct uuid *id,
-          unsigned flags,
-          struct message **ret_message)
+/* Pages in the selected message if the flags ask for that, and otherwise stores a copy of it. */
+static enum status
+find_paged(struct broker *b,
+           struct scan_selection *s,
+           const struct queue *source,
+           unsigned flags,
+           struct message **ret_copy)
+{
+    struct visit visit = {
+        b, (flags & FIND_PAGE_IN) != 0 ? page_in_cb : keep_cb, ret_copy,
+        .need = (flags & FIND_TO_DELETE) != 0 ? MEMORY_DELETE : MEMORY_STORE,
+        .source = source};
+    return visit_ids(&visit, s);
+}
+
+/* Works like scan_find(), but ignores FIND_SHARED. */
+static enum status
+find_owned(struct broker *b,
+           const struct queue *q,
+           const struct uuid *id,
+           unsigned flags,
+           struct message **ret_message)
 {
     struct message *m = find_resident(b->state, q, id, flags);
     if (m == NULL) {
         bool is_change = (flags & FIND_PAGE_IN) != 0;
         struct scan_range range = scan_range_of(b->state, q, (flags & FIND_DEAD) != 0);
-        struct visit visit = {b, is_change ? page_in_cb : keep_cb, &m,
-                              .need = (flags & FIND_TO_DELETE) != 0 ? MEMORY_DELETE
-                                                                    : MEMORY_STORE};
         struct scan_selection s = {.queue = range.queue->number,
                                    .has_live =
                                        (flags & FIND_LIVE) != 0 || !range.is_dead,
                                    .has_dead = range.is_dead,
                                    .id_count = 1,
                                    .ids = {*id}};
-        enum status status = visit_ids(&visit, &s);
+        enum status status = find_paged(b, &s, NULL, flags, &m);
         if (status != ST_OK)
             return status;
         if (is_change)
@@ -435,6 +516,55 @@ scan_find(struct broker *b,
     }
     *ret_message = m;
     return m != NULL ? ST_OK : ST_NOTFOUND;
+}
+
+/* Returns the resident dead letter of q in its shared dead-letter queue that has this id, or had it
+ * before a page-in. Returns NULL if there is none. */
+static struct message *
+find_resident_copy(const struct queue *q,
+                   const struct queue *dlq,
+                   const struct uuid *id)
+{
+    struct message *m = queue_message(dlq, id);
+    if (m != NULL && dead_letters_include(q, m))
+        return m;
+    const struct uuid low = scan_copy_bound(id, false);
+    const size_t kept_at = SUBSCRIPTION_MASK_AT + sizeof(uint32_t);
+    /* bound: the copies of one topic message */
+    for (struct tree_node *n = message_ids_lower(&dlq->messages, &low, false);
+         n != NULL; n = tree_next(n)) {
+        m = CONTAINER_OF(n, struct message, in_ids);
+        if (memcmp(m->id.b, id->b, SUBSCRIPTION_MASK_AT) != 0)
+            break;
+        if (m->fields.envelope_size > 0 && dead_letters_include(q, m) &&
+            memcmp(m->id.b + kept_at, id->b + kept_at, UUID_SIZE - kept_at) == 0)
+            return m;
+    }
+    return NULL;
+}
+
+enum status
+scan_find(struct broker *b,
+          const struct queue *q,
+          const struct uuid *id,
+          unsigned flags,
+          struct message **ret_message)
+{
+    const struct queue *dlq = dead_letters_shared_queue(b->state, q);
+    enum status status = find_owned(b, q, id, flags, ret_message);
+    if (status != ST_NOTFOUND || (flags & FIND_SHARED) == 0 || dlq == NULL)
+        return status;
+    *ret_message = find_resident_copy(q, dlq, id);
+    if (*ret_message != NULL)
+        return ST_OK;
+    struct scan_selection s = {
+        .queue = dlq->number, .has_live = true, .id_count = 1, .ids = {*id}};
+    status = find_paged(b, &s, q, flags, ret_message);
+    if (status != ST_OK)
+        return status;
+    if ((flags & FIND_PAGE_IN) != 0)
+        *ret_message = find_resident_copy(q, dlq, id);
+    return *ret_message != NULL ? ST_OK : ST_NOTFOUND;
 }
 
 bool

@@ -54,13 +54,14 @@ struct scan_range {
     /* If set, the scan visits the dead letters stored in `queue` instead of its waiting
      * and in-flight messages. */
     bool is_dead;
-    /* If not NULL, the scan also visits this tree of resident messages. */
-    const struct tree *also;
+    /* If not NULL, `queue` is the dead-letter queue of this queue. The scan visits the dead
+     * letters of `source` in both queues, and skips those of other queues. */
+    const struct queue *source;
     bool is_backward;
     bool is_resident_only;
     /* If set, the scan visits only waiting messages, in the order of scan_position(). `after`,
      * `last` and scan_progress.seen are then positions instead of ids. Such a scan must not set
-     * is_dead, `also` or is_backward. */
+     * is_dead, `source` or is_backward. */
     bool is_by_position;
     /* The scan starts just beyond this id, or at the first message if it is NULL. */
     const struct uuid *after;
@@ -78,6 +79,7 @@ struct scan_progress {
     /* The scan has visited all messages up to this id. Unless is_end is set, another
      * scan can continue after it. */
     struct uuid seen;
+    uint32_t skipped; /* The messages that were skipped because of scan_range.source. */
 };
 
 /* Returns the position of a waiting message with these fields. Positions are stored and compared
@@ -88,6 +90,9 @@ struct uuid scan_position(uint8_t priority, uint64_t ready_ms, uint64_t order);
  * is_dead is true. The latter includes a subscription's NAME.dlq. */
 struct scan_range
 scan_range_of(const struct state *s, const struct queue *q, bool is_dead);
+
+/* Returns the range of all dead letters of q, including those in a shared dead-letter queue. */
+struct scan_range scan_range_of_all_dead(const struct state *s, const struct queue *q);
 
 /* Visits the first messages of the range in order, and stores how far it got. One
  * call visits at most LIMIT_BULK_MESSAGES paged-out messages with about 4 MiB. The
@@ -126,6 +131,8 @@ enum status scan_ids(struct broker *b,
 #define FIND_PAGE_IN 4u /* Makes the message resident, so that it can be changed. */
 #define FIND_TO_DELETE                                                                 \
     8u /* With FIND_PAGE_IN: the caller deletes the message at once. */
+/* With FIND_DEAD: also searches a shared dead-letter queue. */
+#define FIND_SHARED 16u
 
 /* Stores q's message with this id in *ret_message. Unless FIND_PAGE_IN is set, it may
  * be a copy, and the caller must pass it to scan_release(). Returns ST_NOTFOUND if there
@@ -153,10 +160,17 @@ unsigned scan_failure(enum status status);
  * Returns false if there is no such id. */
 bool scan_step_id(struct uuid *id, bool is_backward);
 
+/* Returns the lowest id that a copy of this message can have, or the highest if is_upper is
+ * true. A page-in changes the id of a topic message within these bounds if the queue has
+ * another copy with the same id (backlog_page_in()). */
+struct uuid scan_copy_bound(const struct uuid *id, bool is_upper);
+
 /* Returns an upper bound on the ids of q's dead letters if is_dead is true, and
  * otherwise of its waiting and in-flight messages. Includes paged-out messages, but not
  * a subscription's NAME.dlq. Returns the zero id if there are no such messages.
  * O(segments). */
 struct uuid scan_max_id(const struct queue *q, bool is_dead);
+/* Works like scan_max_id() for all queues of a range. The bound stays valid after a page-in. */
+struct uuid scan_last_id(const struct scan_range *range);
 
 #endif

@@ -126,6 +126,8 @@ selects_stream(const struct scan_selection *s,
                uint64_t queue,
                const struct backlog_stream *stream)
 {
+    if (queue == s->source)
+        return stream->kind == BACKLOG_DEAD;
     return (s->queue == 0 || s->queue == queue) &&
            (stream->kind == BACKLOG_DEAD ? s->has_dead : s->has_live);
 }
@@ -199,7 +201,11 @@ next_segment(const struct state *state,
                 return g;
         }
         g = NULL;
-        q = s->queue == 0 ? state_queue_next(q) : NULL;
+        if (s->queue == 0)
+            q = state_queue_next(q);
+        else
+            q = s->source != 0 && q->number == s->queue ? state_queue(state, s->source)
+                                                        : NULL;
     }
     return NULL;
 }
@@ -209,8 +215,9 @@ static bool
 serves(const struct scan_window *w, const struct scan_selection *s)
 {
     const struct scan_selection *own = &w->selection;
-    if (own->queue != s->queue || own->has_live != s->has_live ||
-        own->has_dead != s->has_dead || own->is_backward != s->is_backward ||
+    if (own->queue != s->queue || own->source != s->source ||
+        own->has_live != s->has_live || own->has_dead != s->has_dead ||
+        own->is_backward != s->is_backward ||
         own->is_by_position != s->is_by_position || own->id_count != s->id_count)
         return false;
     if (s->id_count > 0)

@@ -48,7 +48,8 @@ struct scans {
 
 struct scan_selection {
     enum scan_class class;
-    uint64_t queue; /* The number of the queue to search, or 0 for all queues. */
+    uint64_t queue;  /* The number of the queue to search, or 0 for all queues. */
+    uint64_t source; /* If not 0, this queue's own dead letters are selected too. */
     /* For SCAN_FOR_HANDLES, the number of the queue that received the request. */
     uint64_t requester;
     bool has_live; /* True if waiting messages are selected. */

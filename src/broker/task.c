@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "broker/admin_jobs.h"
 #include "broker/audit.h"
+#include "broker/dead_letters.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/fence.h"
@@ -45,6 +46,10 @@ struct task_runner {
     /* True if a message was skipped because its destination queue is unknown or
      * deleted. */
     bool has_strays;
+    uint64_t source; /* The number of the queue that task_source() first returned. */
+    /* The selected dead letters that a redrive had to skip, and the id of the last one. */
+    uint64_t remaining[REMAINING_KINDS];
+    struct uuid last_remaining;
     struct backfill backfill;
     struct admin_job job;
 };
@@ -61,8 +66,10 @@ struct step {
     struct bytes chosen;
     uint32_t chosen_count;
     uint64_t chosen_bytes;
+    bool has_paged_in; /* True if one of the chosen messages was paged out. */
     struct bytes moves;
     uint32_t moved;
+    uint32_t merged;
     uint64_t timestamp_ms;
     bool is_waiting; /* True if the step could not start because a scan is reading. */
     /* The error code if the step ended because the disk, the memory or the target queue
@@ -97,6 +104,7 @@ task_runner_new(struct broker *b,
     task_runner->timer.tenant = lq->queue->tenant;
     task_runner->lq = lq;
     task_runner->kind = task->kind;
+    task_runner->source = task_source(b->state, lq->queue, task->kind)->number;
     admin_job_begin(b, &task_runner->job,
                     admin_job_task_tenant(b, lq->queue, task->credential));
     task_runner->backfill = (struct backfill){.lq = lq,
@@ -153,6 +161,22 @@ decide(struct broker *b, struct leader_queue *lq, const struct queue_task *task)
     batch_add(b, lq, &record);
 }
 
+/* Counts the messages that a move leaves in q. */
+static void
+count_remaining(const struct broker *b,
+                const struct queue *q,
+                uint64_t remaining[REMAINING_KINDS])
+{
+    remaining[REMAINING_WAITING] =
+        q->counts.messages - q->counts.in_flight - q->counts.dead;
+    remaining[REMAINING_IN_FLIGHT] = q->counts.in_flight;
+    remaining[REMAINING_DEAD] = dead_letters_count(b->state, q);
+    for (const struct subscription *sub =
+             subscription_first_of(b->state, slice_from_text(q->name));
+         sub != NULL; sub = subscription_next_of(sub))
+        remaining[REMAINING_ARCHIVED] += subscription_lag(sub);
+}
+
 static void
 end(struct broker *b,
     struct task_runner *task_runner,
@@ -164,8 +188,15 @@ end(struct broker *b,
     task.state = state;
     task.failure = (uint16_t)failure;
     task.ended_ms = b->clock.time_ms;
-    if (state == TASK_FINISHED && task_is_replay(task.kind))
+    /* The initial total of these tasks includes the messages of other queues. */
+    bool is_estimate =
+        task_is_replay(task.kind) ||
+        (task.kind == TASK_REDRIVE && dead_letters_shared_queue(b->state, q) != NULL);
+    if (state == TASK_FINISHED && is_estimate)
         task.total = task.moved;
+    memcpy(task.remaining, task_runner->remaining, sizeof task.remaining);
+    if (task.kind == TASK_MOVE)
+        count_remaining(b, q, task.remaining);
     q->totals.tasks_failed += state == TASK_FAILED;
     decide(b, task_runner->lq, &task);
     audit_task(b, task_runner->lq->queue, &task, false);
@@ -236,7 +267,12 @@ move(struct broker *b, struct message *m, struct queue *to, struct step *step)
         step->timestamp_ms = batch_begin_now(b, true);
     task_move_encode(&step->moves, &m->id, to->next_order);
     delay_message_leaves(leader_queue_of(m->queue), m);
+    bool is_merged = to != m->queue && !queue_id_is_free(to, &m->id);
+    bool was_delayed = m->ready_ms > step->timestamp_ms;
+    step->merged += is_merged;
     message_redrive(b->state, m, to, to->next_order, step->timestamp_ms);
+    if (was_delayed && !is_merged)
+        delay_message_waits(b, leader_queue_of(to), m);
     dispatch_soon(b, leader_queue_of(to));
 }
 
@@ -244,10 +280,10 @@ move(struct broker *b, struct message *m, struct queue *to, struct step *step)
 static struct scan_range
 source_range(const struct broker *b, const struct queue *q, enum task_kind kind)
 {
-    const struct queue *from = task_source(b->state, q, kind);
-    return (struct scan_range){.class = SCAN_FOR_TASK,
-                               .queue = from,
-                               .is_dead = kind == TASK_REDRIVE && from == q};
+    struct scan_range range = kind == TASK_REDRIVE ? scan_range_of_all_dead(b->state, q)
+                                                   : scan_range_of(b->state, q, false);
+    range.class = SCAN_FOR_TASK;
+    return range;
 }
 
 /* Returns the queue to which the task moves m, or NULL if it does not move m. */
@@ -280,6 +316,20 @@ is_worth_paging_in(const struct step *step,
                 to->settings[SETTING_MAX_MESSAGES_MEMORY]);
 }
 
+/* Counts m as remaining if a redrive selects it. The caller has found that m cannot move. */
+static void
+skip(struct step *step, const struct message *m)
+{
+    struct task_runner *task_runner = step->task_runner;
+    if (step->task->kind != TASK_REDRIVE || !task_selects(step->task, m) ||
+        message_is_expired(m, step->b->clock.time_ms) ||
+        uuid_compare(&m->id, &task_runner->last_remaining) <= 0)
+        return;
+    bool is_in_flight = m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED;
+    task_runner->remaining[is_in_flight ? REMAINING_IN_FLIGHT : REMAINING_DEAD]++;
+    task_runner->last_remaining = m->id;
+}
+
 static enum scan_action
 choose_cb(void *ctx, struct message *m)
 {
@@ -296,32 +346,71 @@ choose_cb(void *ctx, struct message *m)
             return SCAN_STOP;
         bytes_put(&step->chosen, &m->id, sizeof m->id);
         step->chosen_count++;
+        step->has_paged_in = step->has_paged_in || !scan_is_resident(m);
         step->chosen_bytes += message_cost_bytes(m);
+    } else {
+        skip(step, m);
     }
     step->examined++;
     return to != NULL ? SCAN_PAGE_IN : SCAN_CONTINUE;
 }
 
-/* Moves the chosen messages, which are now resident in the queue `from`. Returns false
- * if one of them did not fit, after setting the scan position to just before it. */
+/* Moves the matching messages with ids from *low to *high in a tree of resident messages. Returns
+ * false if one of them did not fit into its destination or into the step. */
 static bool
-move_chosen(struct step *step, const struct queue *from)
+move_between(struct step *step,
+             const struct tree *ids,
+             const struct uuid *low,
+             const struct uuid *high)
 {
-    const struct uuid *ids = (const void *)step->chosen.data;
-    for (uint32_t i = 0; i < step->chosen_count; i++) {
-        /* A page-in can discard a duplicate or dead-letter a corrupt message. */
-        struct message *m = queue_message(from, &ids[i]);
-        struct queue *to = m == NULL ? NULL : destination_of(step, m);
+    const struct queue *q = step->task_runner->lq->queue;
+    struct tree_node *next = message_ids_lower(ids, low, false);
+    while (next != NULL) { /* bound: the copies of one topic message */
+        struct message *m = CONTAINER_OF(next, struct message, in_ids);
+        if (uuid_compare(&m->id, high) > 0)
+            break;
+        next = tree_next(next);
+        struct queue *to = destination_of(step, m);
         if (to == NULL)
             continue;
+        /* The step's record cannot name m if q retains a dead letter with the same id. */
+        if (task_message(step->b->state, q, step->task->kind, &m->id) != m) {
+            step->task_runner->remaining[REMAINING_DEAD]++;
+            continue;
+        }
+        if (step->moved == step->max)
+            return false;
         step->error = check_capacity(step->b, m, to);
-        if (step->error != 0) {
-            step->task_runner->seen = ids[i];
+        if (step->error != 0)
+            return false;
+        move(step->b, m, to, step);
+    }
+    return true;
+}
+
+/* Moves the chosen messages, which are now resident. Returns false if one of them did not fit,
+ * after setting the scan position to just before it. The messages are checked again, because a page-in can
+ * discard a duplicate, change the id of a copy or dead-letter a corrupt message. */
+static bool
+move_chosen(struct step *step, const struct scan_range *range)
+{
+    const struct uuid *ids = (const void *)step->chosen.data;
+    const struct queue *q = step->task_runner->lq->queue;
+    for (uint32_t i = 0; i < step->chosen_count; i++) {
+        struct uuid low = step->has_paged_in ? scan_copy_bound(&ids[i], false) : ids[i];
+        struct uuid high = step->has_paged_in ? scan_copy_bound(&ids[i], true) : ids[i];
+        if ((step->task->kind == TASK_REDRIVE &&
+             !move_between(step, &q->dead, &low, &high)) ||
+            (!range->is_dead &&
+             !move_between(step, &range->queue->messages, &low, &high))) {
+            step->task_runner->seen = low;
             (void)scan_step_id(&step->task_runner->seen, true);
             return false;
         }
-        move(step->b, m, to, step);
     }
+    /* The scan may have stopped between two copies with the same id. */
+    if (step->moved > 0)
+        (void)scan_step_id(&step->task_runner->seen, true);
     return true;
 }
 
@@ -336,7 +425,7 @@ walk(struct step *step)
         source_range(b, task_runner->lq->queue, task_runner->kind);
     struct scan_progress progress;
     if (uuid_is_zero(&task_runner->last))
-        task_runner->last = scan_max_id(range.queue, range.is_dead);
+        task_runner->last = scan_last_id(&range);
     range.after = &task_runner->seen;
     range.last = &task_runner->last;
     range.may_page_in = true;
@@ -351,10 +440,10 @@ walk(struct step *step)
         return false;
     }
     task_runner->seen = progress.seen;
-    task_runner->examined += step->examined;
-    if (step->examined > 0)
+    task_runner->examined += step->examined + progress.skipped;
+    if (step->examined > 0 || (progress.skipped > 0 && step->error == 0))
         task_runner->progress_ms = b->clock.time_ms;
-    return move_chosen(step, range.queue) && progress.is_end;
+    return move_chosen(step, &range) && progress.is_end;
 }
 
 static void
@@ -369,12 +458,12 @@ add_step(struct broker *b,
     record.queue = q->number;
     record.step.id = task->id;
     record.step.moves = slice_of(step->moves.data, step->moves.size);
-    task_count(b->state, q, task, step->moved);
+    task_count(b->state, q, task, step->moved, step->merged);
     batch_add(b, task_runner->lq, &record);
     task_runner->batch = batch_open_number(b);
     q->totals.redriven += step->moved;
     /* Moving a message away may let the next message with its key be delivered. */
-    dispatch_soon(b, task_runner->lq);
+    dispatch_soon(b, leader_queue_of(task_source(b->state, q, task->kind)));
 }
 
 const char *
@@ -459,6 +548,10 @@ task_runner_step(struct broker *b, struct task_runner *task_runner)
         timer_set(b, &task_runner->timer, b->clock.time_ms + COMMIT_RETRY_MS);
     else if (task->target != 0 && state_queue(b->state, task->target) == NULL)
         end(b, task_runner, TASK_FAILED, FAILURE_NO_TARGET);
+    else if (task_source(b->state, task_runner->lq->queue, task->kind)->number !=
+             task_runner->source)
+        /* The permissions were checked for another dead-letter queue. */
+        end(b, task_runner, TASK_CANCELLED, 0);
     else
         (void)move_step(b, task_runner);
 }
@@ -574,11 +667,11 @@ plan_move(const struct broker *b,
           struct queue_task *task)
 {
     const struct queue *from = task_source(b->state, q, spec->kind);
-    task->total = spec->kind == TASK_REDRIVE && from == q
-                      ? q->counts.dead
-                      : from->counts.messages - from->counts.dead -
-                            from->counts.in_flight -
-                            delays_count(b, leader_queue_of(from));
+    if (spec->kind == TASK_REDRIVE)
+        task->total = q->counts.dead;
+    if (spec->kind == TASK_MOVE || from != q)
+        task->total +=
+            from->counts.messages - from->counts.dead - from->counts.in_flight;
     if (spec->max != 0 && spec->max < task->total)
         task->total = spec->max;
     if (spec->target.size == 0)
@@ -637,7 +730,9 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
                                               : plan_move(b, q, spec, &task);
     if (code != 0)
         return code;
-    if (queue_is_fenced(q) || fence_blocks_name(b->state, spec->target))
+    const struct queue *from = task_source(b->state, q, task.kind);
+    if (queue_is_fenced(q) || queue_is_fenced(from) ||
+        fence_blocks_name(b->state, spec->target))
         return FAILURE_MOVING;
     if (task_running(q, spec->kind) != NULL)
         return FAILURE_TASK_RUNNING;
@@ -671,7 +766,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     /* Keep the batch pinned, which puts the whole task into one log entry, unless the
      * task may have to page messages in. */
     bool is_atomic =
-        spec->only != NULL || task_source(b->state, q, task.kind)->counts.paged == 0;
+        spec->only != NULL || from->counts.paged + q->counts.paged_dead == 0;
     if (!is_atomic)
         batch_unpin(b);
     if (spec->max != 0)

@@ -10,7 +10,7 @@ import { isRecent, isRetrying, taskList } from "./tasks.js";
 import { action, closeDialog, openDialog, showToast } from "./screen.js";
 
 const TRIAL_COUNT = 10;
-const MAX_REDRIVE_COUNT = 1000; // the limit of "dlq redrive --count" for a subscription
+const MAX_REDRIVE_COUNT = 1000; // the limit of "dlq redrive --count" with a dead-letter queue
 
 const REASONS = {
   nack: "Rejected by a consumer",
@@ -36,10 +36,8 @@ function groupNote({ reason, text, example, retried, retried_ms }) {
 }
 
 function retryDialog(queue, group, total) {
-  // A large retry runs as a task, which can be stopped. A task cannot filter by reason text, so a group is always
-  // retried directly.
-  const isTask = total > MAX_REDRIVE_COUNT && !group;
-  const offered = queue.kind === "subscription" && !isTask ? Math.min(total, MAX_REDRIVE_COUNT) : total;
+  // A large retry runs as a task, which can be stopped.
+  const isTask = total > MAX_REDRIVE_COUNT;
   const hasConsumers = queue.consumers + queue.polls + queue.leases.count > 0;
   const retry = (howMany) =>
     action(async () => {
@@ -57,12 +55,11 @@ function retryDialog(queue, group, total) {
       "ul",
       h(
         "li",
-        `${count(offered, "message goes", "messages go")} back to the queue`,
+        `${count(total, "message goes", "messages go")} back to the queue`,
         queue.waiting > 0 && `, behind the ${number(queue.waiting)} that are ready`,
         ".",
         isTask && " Messages that are dead-lettered before you start are included.",
       ),
-      offered < total && h("li", "This is the maximum per retry for one reason. Repeat it for the rest."),
       h(
         "li",
         hasConsumers
@@ -82,7 +79,7 @@ function retryDialog(queue, group, total) {
     }),
     !group && sampleNote(queue.reasons),
     buttonRow(
-      mainButton(`Retry ${number(offered)}`, retry(isTask ? { all: true } : { count: offered })),
+      mainButton(`Retry ${number(total)}`, retry(isTask ? { all: true } : { count: total })),
       total > TRIAL_COUNT && button(`Try ${TRIAL_COUNT} first`, retry({ count: TRIAL_COUNT })),
       closeButton("Cancel", { autofocus: true }),
     ),

@@ -555,17 +555,33 @@ make_resident(struct state *s, struct queue *q, const struct stored_message *sto
     return m;
 }
 
+/* Returns true if a task has moved one of two copies here from another queue. The task could not
+ * see the paged-out copy, and has reported that its message arrived. */
+static bool
+is_either_transferred(struct state *s,
+                      const struct message *resident,
+                      const struct stored_message *stored)
+{
+    struct message *copy = stored_message_load(s, resident->queue, stored);
+    bool is_transferred = msg_history_has(copy, MSG_HISTORY_TRANSFERRED) ||
+                          msg_history_has(resident, MSG_HISTORY_TRANSFERRED);
+    stored_message_unload(s, copy);
+    return is_transferred;
+}
+
 /* Gives a stored message an unused id if a different resident message of q has its id. Returns false if the same message
  * is already resident, in which case the caller must discard the stored one. */
 static bool
-claim_id(const struct queue *q, struct message *stored)
+claim_id(struct state *s, const struct queue *q, struct stored_message *entry)
 {
+    struct message *stored = &entry->message;
     const struct message *resident = queue_message(q, &stored->id);
     /* Two messages with the same id and source queue are duplicates. However,
      * IMPORT_MISSING_QUEUE means that the source queue is unknown, so two messages with
      * that value may come from different queues. */
     if (resident != NULL && stored->delivery.source_queue != IMPORT_MISSING_QUEUE &&
-        resident->delivery.source_queue == stored->delivery.source_queue)
+        resident->delivery.source_queue == stored->delivery.source_queue &&
+        !is_either_transferred(s, resident, entry))
         return false;
     uint8_t *random_bits = stored->id.b + SUBSCRIPTION_MASK_AT;
     /* Try the next few ids first, and then advance by a step that differs for each message
@@ -581,7 +597,7 @@ claim_id(const struct queue *q, struct message *stored)
 struct message *
 backlog_make_resident(struct state *s, struct queue *q, struct stored_message *stored)
 {
-    if (claim_id(q, &stored->message))
+    if (claim_id(s, q, stored))
         return make_resident(s, q, stored);
     ledger_add(s, q, &(struct ledger){.removed[REMOVED_MERGED] = 1});
     return NULL;

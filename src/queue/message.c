@@ -186,19 +186,22 @@ message_redrive(struct state *s,
         message_remove(s, m, REMOVED_MERGED);
         return;
     }
-    struct message_position position = message_waiting_position(m, order, now_ms);
+    bool is_transfer = to != m->queue && to->number != m->delivery.source_queue;
+    uint64_t ready_ms = is_transfer && m->ready_ms > now_ms ? m->ready_ms : now_ms;
+    struct message_position position = message_waiting_position(m, order, ready_ms);
     position.deliveries = position.delivery.deliveries_before = 0;
     position.delivery.retries = 0;
     position.delivery.shared_losses = position.delivery.solo_losses = 0;
     position.delivery.node_losses = 0;
-    position_renew(&position, &m->fields, now_ms);
+    position_renew(&position, &m->fields, ready_ms);
     if (to != m->queue) {
         position.queue = to;
         position.delivery.source_queue = 0;
         position.delivery.first_ms = 0;
         position_invalidate_handle(&position);
     }
-    struct msg_history_event event = {now_ms, 0, MSG_HISTORY_REDRIVEN};
+    struct msg_history_event event = {
+        now_ms, 0, is_transfer ? MSG_HISTORY_TRANSFERRED : MSG_HISTORY_REDRIVEN};
     message_move(s, m, &position, &event);
 }
 

@@ -46,6 +46,7 @@ static const struct {
     [MSG_HISTORY_BLOCKED] = {"returned", "blocked"},
     [MSG_HISTORY_ATTEMPT] = {"delivered", ""},
     [MSG_HISTORY_NODE_LOST] = {"returned", "node-lost"},
+    [MSG_HISTORY_TRANSFERRED] = {"redriven", "moved"},
 };
 
 const char *
@@ -96,15 +97,34 @@ msg_history_delivered_ms(const struct message *m)
     return msg_history_is_delivery(newest->kind) ? newest->at_ms : 0;
 }
 
+uint64_t
+msg_history_arrival_ms(const struct message *m)
+{
+    uint64_t at_ms = m->fields.received_ms;
+    for (uint8_t i = 0; m->history != NULL && i < m->history->count; i++) {
+        const struct msg_history_event *event = &m->history->events[i];
+        if (!msg_history_is_delivery(event->kind) &&
+            !msg_history_is_return(event->kind))
+            at_ms = event->at_ms;
+    }
+    return at_ms < m->ready_ms ? at_ms : m->ready_ms;
+}
+
+bool
+msg_history_has(const struct message *m, enum msg_history_kind kind)
+{
+    for (uint8_t i = 0; m->history != NULL && i < m->history->count; i++)
+        if (m->history->events[i].kind == kind)
+            return true;
+    return false;
+}
+
 bool
 msg_history_may_be_redriven(const struct message *m)
 {
-    if (m->history == NULL)
-        return false;
-    for (uint8_t i = 0; i < m->history->count; i++)
-        if (m->history->events[i].kind == MSG_HISTORY_REDRIVEN)
-            return true;
-    return m->history->dropped > 0;
+    return m->history != NULL &&
+           (m->history->dropped > 0 || msg_history_has(m, MSG_HISTORY_REDRIVEN) ||
+            msg_history_has(m, MSG_HISTORY_TRANSFERRED));
 }
 
 static size_t

@@ -30,7 +30,7 @@ enum msg_history_kind {
     MSG_HISTORY_NACKED = 6,  /* Dead-lettered because it was rejected. */
     MSG_HISTORY_MOVED = 7,   /* Dead-lettered by an administrator. */
     MSG_HISTORY_DAMAGED = 8, /* Dead-lettered because its body is corrupt. */
-    /* Redriven from the dead letters, or moved to another queue by a task. */
+    /* Returned to the queue that had dead-lettered it. */
     MSG_HISTORY_REDRIVEN = 9,
     MSG_HISTORY_OVERDUE = 10, /* Requeued because its lease expired. */
     /* Dead-lettered because it reached the queue's max-deliveries or max-retries. */
@@ -46,6 +46,8 @@ enum msg_history_kind {
     MSG_HISTORY_ATTEMPT = 16,
     /* Requeued because the node of its AMQP consumer shut down or failed. */
     MSG_HISTORY_NODE_LOST = 17,
+    /* Moved by a task to a queue that had not dead-lettered it. */
+    MSG_HISTORY_TRANSFERRED = 18,
     MSG_HISTORY_KIND_COUNT
 };
 
@@ -87,6 +89,11 @@ uint8_t msg_history_kind_of_reason(enum dead_reason reason);
 uint8_t msg_history_dead_reason(const struct message *m, uint64_t *ret_ms);
 /* Returns the time at which an in-flight message was delivered, or 0 if it is unknown. */
 uint64_t msg_history_delivered_ms(const struct message *m);
+/* Returns the time at which a waiting message entered its current queue. The result is too
+ * early if the history has evicted that event. */
+uint64_t msg_history_arrival_ms(const struct message *m);
+/* Returns true if the message's history contains an event of this kind. */
+bool msg_history_has(const struct message *m, enum msg_history_kind kind);
 /* Returns false if the message has certainly never been redriven or moved by a task. */
 bool msg_history_may_be_redriven(const struct message *m);
 /* Returns the static name that replies and filters use for an enum dead_reason, or

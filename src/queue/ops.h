@@ -54,7 +54,8 @@ message_release(struct state *s, struct message *m, uint64_t order, uint64_t now
 /* Moves a dead letter or a waiting message to the queue `to`, where it waits like a new
  * message. Resets its delivery and retry counts and restarts its expiry. If `to` is another queue
  * that already has a message with this id (a topic copy or a replay), removes m
- * instead. */
+ * instead. A delayed message keeps its ready time, and its expiry restarts at that time,
+ * unless it returns to the queue that dead-lettered it. */
 void message_redrive(struct state *s,
                      struct message *m,
                      struct queue *to,

@@ -127,8 +127,9 @@ record_task_is_valid(const struct queue_task *task)
            (task->failure != 0) == (task->state == TASK_FAILED) &&
            is_time(task->started_ms) && is_time(task->ended_ms) &&
            is_time(task->before_ms) && task->moved <= task->total &&
-           is_number(task->total) && task->reasons < 1u << DEAD_REASONS &&
-           task->key_size <= sizeof task->key && task->text_size <= sizeof task->text &&
+           task->merged <= task->moved && is_number(task->total) &&
+           task->reasons < 1u << DEAD_REASONS && task->key_size <= sizeof task->key &&
+           task->text_size <= sizeof task->text &&
            memchr(task->target_name, '\0', sizeof task->target_name) != NULL &&
            (!task_has_cursor(task->kind) || is_cursor(task->cursor));
 }

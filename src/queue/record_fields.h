@@ -371,6 +371,15 @@ struct task_import {
     struct import_bookmark bookmarks[IMPORT_BOOKMARKS];
 };
 
+/* The kinds of messages that a redrive or move can leave behind. */
+enum task_remainder {
+    REMAINING_WAITING,
+    REMAINING_IN_FLIGHT,
+    REMAINING_DEAD,
+    REMAINING_ARCHIVED, /* Not yet read from a topic's archive, before any filter. */
+    REMAINING_KINDS
+};
+
 /* A task, which is a background redrive, move or replay (queue/task.h). Log records,
  * the replicated state and replies to clients all use this struct. */
 struct queue_task {
@@ -383,15 +392,21 @@ struct queue_task {
     uint64_t started_ms;
     uint64_t ended_ms; /* 0 while the task is running. */
     uint64_t moved;
+    /* How many of the moved messages were merged with a copy of the same topic message
+     * in their destination. */
+    uint64_t merged;
+    /* Set when the task ends. A move counts all that is still in its queue. A redrive
+     * counts the dead letters that it has selected but could not return. */
+    uint64_t remaining[REMAINING_KINDS];
     /* The expected number of messages, for showing the task's progress.
      *
-     * For a redrive or move, it is the number of dead letters or ready messages at the
+     * For a redrive or move, it is the number of dead letters or waiting messages at the
      * start, ignoring the key and reason filters. For a replay, it is the number of
      * messages in the archive segments to read, and equals `moved` once the replay has
      * finished. */
     uint64_t total;
     /* The task selects only messages from before this time. A redrive compares the time
-     * of dead-lettering, a move the ready time, and a replay the time at which the
+     * of dead-lettering, a move the arrival time, and a replay the time at which the
      * message was accepted. */
     uint64_t before_ms;
     /* For a replay, messages that were accepted before this time are skipped. */

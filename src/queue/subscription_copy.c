@@ -236,7 +236,7 @@ move_cursor(struct state *s, struct subscription *sub, const struct record_feed 
            "the record refers to a replay that is not running");
     struct queue_task task = *running;
     task.cursor = feed->cursor;
-    task_count(s, sub->queue, &task, feed->count);
+    task_count(s, sub->queue, &task, feed->count, 0);
 }
 
 void

@@ -55,28 +55,45 @@ queue_is_importing(const struct queue *q)
 const struct queue *
 task_source(const struct state *s, const struct queue *q, enum task_kind kind)
 {
-    const struct queue *dlq =
-        kind == TASK_REDRIVE && q->is_dedicated ? queue_dead_target(s, q) : NULL;
+    const struct queue *dlq = kind == TASK_REDRIVE ? queue_dead_target(s, q) : NULL;
     return dlq == NULL ? q : dlq;
+}
+
+struct message *
+task_message(const struct state *s,
+             const struct queue *q,
+             enum task_kind kind,
+             const struct uuid *id)
+{
+    struct message *m = queue_message(q, id);
+    return m != NULL && m->state == MESSAGE_DEAD
+               ? m
+               : queue_message(task_source(s, q, kind), id);
+}
+
+bool
+task_selects(const struct queue_task *task, const struct message *m)
+{
+    struct record_bulk rule = {
+        .states = BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT |
+                  (task->kind == TASK_REDRIVE ? BULK_STATE_DEAD : 0),
+        .key = slice_of(task->key, task->key_size),
+    };
+    const struct slice text = slice_of(task->text, task->text_size);
+    uint64_t since_ms = task->kind == TASK_MOVE ? msg_history_arrival_ms(m) : 0;
+    if (task->kind == TASK_REDRIVE &&
+        (task->reasons >> msg_history_dead_reason(m, &since_ms) & 1) == 0 &&
+        task->reasons != 0)
+        return false;
+    return since_ms < task->before_ms && bulk_matches(&rule, m) &&
+           (!task->has_text || msg_history_has_text(m, &text));
 }
 
 bool
 task_matches(const struct queue_task *task, const struct message *m)
 {
-    struct record_bulk rule = {
-        .states = task->kind == TASK_REDRIVE ? BULK_STATE_DEAD | BULK_STATE_WAITING
-                                             : BULK_STATE_WAITING,
-        .key = slice_of(task->key, task->key_size),
-    };
-    const struct slice text = slice_of(task->text, task->text_size);
-    uint64_t since_ms = m->ready_ms;
-    if (task->kind == TASK_REDRIVE &&
-        (task->reasons >> msg_history_dead_reason(m, &since_ms) & 1) == 0 &&
-        task->reasons != 0)
-        return false;
-    return m->fields.durability > 0 && !m->is_damaged && since_ms < task->before_ms &&
-           bulk_matches(&rule, m) &&
-           (!task->has_text || msg_history_has_text(m, &text));
+    return (m->state == MESSAGE_WAITING || m->state == MESSAGE_DEAD) &&
+           m->fields.durability > 0 && !m->is_damaged && task_selects(task, m);
 }
 
 const char *
@@ -149,10 +166,12 @@ void
 task_count(struct state *s,
            struct queue *q,
            const struct queue_task *task,
-           uint32_t moved)
+           uint32_t moved,
+           uint32_t merged)
 {
     struct queue_task next = *task;
     next.moved += moved;
+    next.merged += merged;
     /* The initial total can be too low, because more messages can arrive in the
      * millisecond in which the task started. */
     if (next.total < next.moved)
@@ -171,15 +190,17 @@ task_step(struct state *s,
            "the record refers to a task that is not running");
     struct reader moves = reader_of(step->moves);
     uint32_t moved = 0;
+    uint32_t merged = 0;
     for (; reader_left(&moves) > 0; moved++) {
         struct uuid id;
         read_copy(&moves, id.b, UUID_SIZE);
-        struct message *m = queue_message(task_source(s, q, task->kind), &id);
+        struct message *m = task_message(s, q, task->kind, &id);
         struct queue *to = m == NULL ? NULL : task_destination(s, task, m);
         assert(to != NULL && "the task step refers to an unknown message or queue");
+        merged += to != m->queue && !queue_id_is_free(to, &id);
         message_redrive(s, m, to, read_u64(&moves), now_ms);
     }
-    task_count(s, q, task, moved);
+    task_count(s, q, task, moved, merged);
 }
 
 void
@@ -270,6 +291,10 @@ task_encode(struct bytes *out, const struct queue_task *task)
         bytes_put_u64(out, task->from_ms);
         cursor_encode(out, task->cursor);
         queue_number_put(out, task->topic);
+    } else {
+        bytes_put_u64(out, task->merged);
+        for (unsigned i = 0; i < REMAINING_KINDS; i++)
+            bytes_put_u64(out, task->remaining[i]);
     }
     if (task->kind == TASK_IMPORT)
         put_import(out, &task->import);
@@ -309,6 +334,10 @@ task_decode(struct reader *r, struct queue_task *ret_task)
         task.from_ms = read_u64(r);
         task.cursor = cursor_decode(r);
         task.topic = queue_number_read(r);
+    } else {
+        task.merged = read_u64(r);
+        for (unsigned i = 0; i < REMAINING_KINDS; i++)
+            task.remaining[i] = read_u64(r);
     }
     if (task.kind == TASK_IMPORT)
         get_import(r, &task.import);

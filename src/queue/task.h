@@ -54,12 +54,18 @@ task_has_cursor(enum task_kind kind)
     return task_is_replay(kind) || kind == TASK_IMPORT;
 }
 
-/* Returns the queue from which a task of q moves messages. This is NAME.dlq for the
- * redrive of a dedicated queue, and q otherwise. */
+/* Returns the queue from which a task of q moves waiting messages. This is the dead-letter
+ * queue for a redrive if q has one, and q otherwise. A redrive also takes q's own dead letters. */
 const struct queue *
 task_source(const struct state *s, const struct queue *q, enum task_kind kind);
-/* Returns true if the task selects m, which must be in the queue that task_source()
- * returns. */
+/* Returns the resident message that this id denotes in a step of a task of q, or NULL. */
+struct message *task_message(const struct state *s,
+                             const struct queue *q,
+                             enum task_kind kind,
+                             const struct uuid *id);
+/* Returns true if m passes the task's filters, whether or not it can be moved. */
+bool task_selects(const struct queue_task *task, const struct message *m);
+/* Returns true if the task selects m and can move it. */
 bool task_matches(const struct queue_task *task, const struct message *m);
 /* Returns the queue to which the task moves m, or NULL if that queue is unknown or was
  * deleted. */
@@ -84,12 +90,13 @@ void task_step(struct state *s,
                const struct record_task_step *step,
                uint64_t now_ms);
 
-/* Stores a copy of the task with its moved count increased by `moved`. Invalidates
+/* Stores a copy of the task with `moved` and `merged` added to its counts. Invalidates
  * pointers to the queue's tasks. */
 void task_count(struct state *s,
                 struct queue *q,
                 const struct queue_task *task,
-                uint32_t moved);
+                uint32_t moved,
+                uint32_t merged);
 
 /* Replaces the queue's counts of the replays and redrives of one day. */
 void task_set_daily(struct state *s, struct queue *q, const struct daily_tasks *counts);

@@ -268,6 +268,9 @@ enum failure_kind {
     X(FAILURE_DLQ_PERMISSION, 656, LOGIN,                                              \
       "The access key lacks the required permission. Reading a subscription's dead "   \
       "letters requires inspect, and consuming them requires manage.")                 \
+    X(FAILURE_IS_DLQ, 657, CONFLICT,                                                   \
+      "This queue stores the dead letters of other queues. Specify the source queue, " \
+      "or use the msg commands.")                                                      \
     X(FAILURE_CHANGE_RATE, 658, FULL,                                                  \
       "Changes to tags, policies and filters are limited to 1 MB per second for each " \
       "access key. Try again in a second.")                                            \
@@ -281,7 +284,7 @@ enum failure_kind {
     X(FAILURE_NOT_NOW, 662, CONFLICT,                                                  \
       "The command is not possible in the current state.")                             \
     X(FAILURE_NEEDS_TASK, 663, REQUEST,                                                \
-      "Use the command dlq redrive for the dead letters of a subscription.")           \
+      "Use the command dlq redrive for a queue that has a dead-letter queue.")         \
     /* Tags and stored attributes */                                                   \
     X(FAILURE_TAG, 664, REQUEST,                                                       \
       "A tag's name must have 1 to 128 characters and its value at most 256, without " \

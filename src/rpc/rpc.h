@@ -337,7 +337,8 @@ struct admin_fields {
      * first. */
     bool is_open;
     /* If set, a page of dead letters includes reasons and times, and the filters in
-     * `bulk` apply. */
+     * `bulk` apply. A request for dead letters then also covers a shared dead-letter
+     * queue (broker/dead_letters.h). */
     bool is_detailed;
     /* True if the request's message id or page boundary is a valid UUID, which is then
      * in `id`. */

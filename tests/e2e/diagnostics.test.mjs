@@ -76,14 +76,12 @@ for (const kind of ["queue", "subscription"]) {
     await reject(name, [TIMEOUT, TIMEOUT]);
     assert.equal((await ask(`dlq purge --queue ${name} --filter`, silent.filter)).purged, 1);
     assert.deepEqual((await groups(name)).map((g) => [g.text, g.count, g.retried]), [[TIMEOUT, 4, 2], ["unknown", 2, 0]]);
-    const all = await ask(`dlq redrive --queue ${name} --all --filter`, unknown.filter);
-    if (kind === "queue") assert.equal(all.redriven, 2);
-    else assert.match(all.error, /requires a --count/);
+    assert.equal((await t.json(`dlq redrive --queue ${name} --all --filter`, unknown.filter)).redriven, 2);
 
     await ask(`dlq purge --queue ${name}`);
     const { events } = await ask("admin events", JSON.stringify({ cmd: "audit", count: 1000 }));
     const changes = events.filter((e) => e.name === name && /purge|redrive|task\.start/.test(e.action));
-    assert.deepEqual(changes.map((e) => e.details.by_text), [...Array(kind === "queue" ? 3 : 2).fill(true), undefined]);
+    assert.deepEqual(changes.map((e) => e.details.by_text), [true, true, true, undefined]);
     assert.doesNotMatch(JSON.stringify(changes), /smtp/);
     await ask(`msg purge --queue ${name}`);
     await until(async () => !(await problem("dead-letters", name)));

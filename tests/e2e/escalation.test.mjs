@@ -87,7 +87,7 @@ test("the concurrent archive scans of a key and the operator all complete", asyn
 });
 
 test("max-admin-jobs applies to searches, purges, tasks and archive scans", async () => {
-  const worker = await api.withKey("worker", "a-*:manage");
+  const worker = await api.withKey("worker", "a-*:manage victim:manage"); // "victim" is the dead-letter queue.
   const queue = "a-queue";
   const requests = [
     ["msg/search", { queue }], ["dlq/groups", { queue }], ["dlq/purge", { queue }], ["dlq/redrive", { queue, count: 1 }],

@@ -52,6 +52,11 @@ test("a dead letter that stayed in its subscription because of an id conflict is
   assert.deepEqual(await listed("dlq", "d1", "--before", ids[2], "--count", "1"), [ids[1]]);
 });
 
+test("a redrive includes that dead letter, and a move counts the copies that it merges", async () => {
+  assert.equal((await t.json("dlq redrive --queue d1 --all")).moved, 3);
+  assert.match((await t.ctl("msg move --queue d1 --to d1-other")).out, /3 of 3 .* 2 merged/);
+});
+
 test("D3 D4 a message is dead-lettered after max-deliveries, and blocks only its own key until then", async () => {
   const messages = [{ body: "poison", publisherkey: "a" }, { body: "behind", publisherkey: "a" }, { body: "other", publisherkey: "b" }];
   const ids = await t.publish(await t.pair("d3"), messages);
@@ -143,7 +148,7 @@ test("R1 L2 a full redrive and the daily counts survive a failover and a restart
   await t.refused(7, /in the future/, replay, "2999-01-01");
   await t.json(replay, "1h ago", "--dry-run");
   const first = await t.json(replay, "1h ago");
-  const { task: run, state } = await t.json("dlq redrive --queue r1 --all --rate 25 --no-wait");
+  const { task: run, state } = await t.json("dlq redrive --queue r1 --all --rate 25 --no-wait --filter", `text=${REJECT.reason}`);
   assert.equal(state, "running");
   await until(() => t.json(`dlq move ${ids[0]} --queue r1`)); // This message is dead-lettered again while the task runs.
   await t.failOver();

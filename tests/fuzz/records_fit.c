@@ -338,8 +338,7 @@ fit_step(struct fit *fit, const struct queue *q, struct record_task_step *step)
     fit_id(&step->id);
     const struct queue_task *task = task_by_id(q, &step->id);
     const struct message *m =
-        task == NULL ? NULL
-                     : queue_message(task_source(fit->state, q, task->kind), &id);
+        task == NULL ? NULL : task_message(fit->state, q, task->kind, &id);
     if (task == NULL || task->state != TASK_RUNNING || m == NULL ||
         !task_matches(task, m))
         return false;

@@ -30,10 +30,15 @@ belongs_to(const struct queue_task *task, const struct message *m)
 }
 
 static void
-check_leaving(struct sim *s, const struct message *m, uint64_t now_ms)
+check_leaving(struct sim *s,
+              const struct message *m,
+              const struct queue *to,
+              uint64_t now_ms)
 {
     const struct queue_task *task =
         task_running(m->queue, m->state == MESSAGE_DEAD ? TASK_REDRIVE : TASK_MOVE);
+    if (task == NULL)
+        task = task_running(to, TASK_REDRIVE);
     if (task == NULL || !belongs_to(task, m))
         sim_violation(s, "task-scope: a message is moved that belongs to no task");
     if (task->rate != 0 &&
@@ -80,7 +85,7 @@ __wrap_message_redrive(struct state *s,
     uint64_t source =
         m->state == MESSAGE_DEAD ? m->queue->number : m->delivery.source_queue;
     if (s->undo_log != NULL)
-        check_leaving(checker_world(), m, now_ms);
+        check_leaving(checker_world(), m, to, now_ms);
     __real_message_redrive(s, m, to, order, now_ms);
     if (m->deliveries != 0 || m->order < next_order || m->queue->number != source)
         sim_violation(
@@ -104,6 +109,13 @@ tasks_reported(struct sim *s, const struct sim_client *c, const struct queue_tas
                       task->state, (unsigned long long)task->moved);
 }
 
+static bool
+has_skipped(const struct queue_task *task, const struct message *m)
+{
+    return task != NULL && task->state == TASK_FINISHED &&
+           !message_is_expired(m, task->ended_ms) && belongs_to(task, m);
+}
+
 static void
 check_queue(struct sim *s, const struct state *state, const char *name)
 {
@@ -116,8 +128,7 @@ check_queue(struct sim *s, const struct state *state, const char *name)
     for (const struct message *m; (m = walk_next(&walk)) != NULL;) {
         if (source != q && sim_find_message(q, &m->id) != NULL)
             sim_violation(s, "one-queue: a message is in both queues");
-        if (task != NULL && task->state == TASK_FINISHED &&
-            !message_is_expired(m, task->ended_ms) && belongs_to(task, m))
+        if (has_skipped(task, m) || has_skipped(task_by_age(q, 0), m))
             sim_violation(s, "task-ends: a finished task of %s has skipped a message",
                           name);
     }

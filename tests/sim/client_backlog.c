@@ -57,7 +57,12 @@ create_queue(const struct deep *d, struct sim_node *n, const char *name)
 static void
 start_task(struct sim *s, struct sim_node *n)
 {
-    bool is_move = s->deep->has_dead_queue;
+    bool is_move = s->deep->has_dead_queue && sim_chance(s, 500);
+    /* The checker could not tell which of two tasks has moved a message. */
+    const struct queue *other = queue_of(n, is_move ? DEEP_QUEUE : DEEP_DEAD_QUEUE);
+    if (other != NULL &&
+        task_running(other, is_move ? TASK_REDRIVE : TASK_MOVE) != NULL)
+        return;
     const struct task_spec spec = {
         .kind = is_move ? TASK_MOVE : TASK_REDRIVE,
         .rate = sim_chance(s, 500) ? 0 : (uint32_t)sim_range(s, 30, 100),

@@ -6,6 +6,7 @@
  * arrive during the operation have higher ids than its range and are not affected. */
 #include "admin/commands/bulk.h"
 
+#include "admin/authz.h"
 #include "base/json.h"
 #include "base/mem.h"
 #include "broker/operate.h"
@@ -157,6 +158,12 @@ static void
 step(struct command *command)
 {
     struct bulk_job *job = command->job;
+    const struct queue *q = state_queue_by_name(replica_state(command->node->replica),
+                                                slice_from_text(job->queue));
+    /* The queue can get another dead-letter queue between two steps. */
+    if (q != NULL && job->bulk.states == BULK_STATE_DEAD &&
+        !caller_require_shared(command, ACCESS_MANAGE, q))
+        return;
     job->bulk.max = job->is_all ? 0 : job->left;
     enum status st =
         broker_bulk(replica_broker(command->node->replica), slice_from_text(job->queue),

@@ -18,7 +18,25 @@
 #define GROUPS_STEP_MESSAGES 5000
 #define GROUPS_LISTED        50
 
-/* Redrives one dead letter of a subscription. Every such redrive is a task, so that the
+/* Checks that the command can cover all dead letters of q. On failure, sends an error reply,
+ * frees the command and returns false. */
+static bool
+admit(struct command *command, const struct queue *q, uint8_t permissions)
+{
+    const struct state *s = replica_state(command->node->replica);
+    const struct queue *dlq = queue_dead_target(s, q);
+    if (!caller_require_shared(command, permissions, q))
+        return false;
+    if (dead_letters_are_foreign(s, q))
+        command_fail_code(command, FAILURE_IS_DLQ);
+    else if (permissions == ACCESS_MANAGE && dlq != NULL && queue_is_fenced(dlq))
+        command_fail_code(command, FAILURE_MOVING);
+    else
+        return true;
+    return false;
+}
+
+/* Redrives one message of a dead-letter queue. Every such redrive is a task, so that a
  * subscription's paused state and limits apply. */
 static void
 redrive_one_as_task(struct command *command, const struct queue *q, struct message *m)
@@ -54,8 +72,8 @@ redrive_one(struct command *command, const struct queue *q)
     }
     struct broker *b = replica_broker(command->node->replica);
     struct message *m = NULL;
-    enum status st =
-        scan_find(b, q, &id, o->is_dry_run ? FIND_DEAD : FIND_DEAD | FIND_PAGE_IN, &m);
+    enum status st = scan_find(
+        b, q, &id, FIND_DEAD | FIND_SHARED | (o->is_dry_run ? 0 : FIND_PAGE_IN), &m);
     if (!command_has_scanned(command, st, command_run))
         return;
     bool is_there = st == ST_OK;
@@ -105,7 +123,7 @@ handle_dlq_redrive(struct command *command)
     if (q == NULL || !caller_require(command, ACCESS_MANAGE, q->name))
         return;
     bool needs_task = o->rate != 0 || o->has_no_wait;
-    bool has_text = option_filter_text(o->filter) != NULL;
+    bool has_dlq = queue_dead_target(replica_state(command->node->replica), q) != NULL;
     if (needs_task && !o->is_all)
         command_fail(command, EXIT_USAGE, "--rate and --no-wait require --all");
     else if (q->topic != NULL)
@@ -115,21 +133,16 @@ handle_dlq_redrive(struct command *command)
                      "%s is the dead-letter queue of a subscription: specify the "
                      "subscription instead",
                      q->name);
-    else if (q->is_dedicated && o->count > TASK_STEP_MESSAGES)
-        command_fail(
-            command, EXIT_USAGE,
-            "--count must be at most %d for a subscription: use --all for more",
-            TASK_STEP_MESSAGES);
-    else if (has_text && needs_task)
+    else if (has_dlq && o->count > TASK_STEP_MESSAGES)
         command_fail(command, EXIT_USAGE,
-                     "--rate and --no-wait cannot be combined with text=");
-    else if (has_text && q->is_dedicated && o->is_all && !o->is_dry_run)
-        command_fail(command, EXIT_USAGE,
-                     "for a subscription, text= requires a --count of at most %d",
+                     "--count must be at most %d for a queue with a dead-letter queue: "
+                     "use --all for more",
                      TASK_STEP_MESSAGES);
+    else if (!admit(command, q, ACCESS_MANAGE))
+        return;
     else if (command->args[0] != NULL)
         redrive_one(command, q);
-    else if (((o->is_all && !has_text) || q->is_dedicated) && !o->is_dry_run)
+    else if ((o->is_all || has_dlq) && !o->is_dry_run)
         command_bulk_task(command, TASK_REDRIVE);
     else
         command_bulk(command, true, BULK_STATE_DEAD);
@@ -138,7 +151,9 @@ handle_dlq_redrive(struct command *command)
 void
 handle_dlq_purge(struct command *command)
 {
-    command_bulk(command, false, BULK_STATE_DEAD);
+    const struct queue *q = command_find_queue(command);
+    if (q != NULL && admit(command, q, ACCESS_MANAGE))
+        command_bulk(command, false, BULK_STATE_DEAD);
 }
 
 /* --- Groups --- */
@@ -184,10 +199,10 @@ print_groups(struct bytes *out, const struct queue *q, const struct reasons *rea
     if (listed < reasons->scanned)
         bytes_printf(out, "%7u  with other texts\n", reasons->scanned - listed);
     if (reasons->scanned < reasons->total)
-        bytes_printf(
-            out,
-            "the counts are partial: they cover the newest %u of %llu dead letters\n",
-            reasons->scanned, (unsigned long long)reasons->total);
+        bytes_printf(out,
+                     "the counts are partial: they cover the newest %u of up to %llu "
+                     "dead letters\n",
+                     reasons->scanned, (unsigned long long)reasons->total);
     bytes_printf(
         out, "list a group with: holdfastctl dlq list --queue %s --filter 'text=TEXT'",
         q->name);
@@ -232,7 +247,9 @@ groups_step(struct command *command)
         reply_groups(command, q, false);
         return;
     }
-    struct scan_range range = scan_range_of(s, q, true);
+    if (!caller_require_shared(command, ACCESS_TO_READ, q))
+        return;
+    struct scan_range range = scan_range_of_all_dead(s, q);
     range.is_backward = true;
     range.after = job->has_seen ? &job->seen : NULL;
     job->step_end = (uint32_t)min_u64(job->reasons.scanned + GROUPS_STEP_MESSAGES,
@@ -254,12 +271,12 @@ void
 handle_dlq_groups(struct command *command)
 {
     const struct queue *q = command_find_queue(command);
-    if (q == NULL || !command_begin_job(command))
+    if (q == NULL || !admit(command, q, ACCESS_TO_READ) || !command_begin_job(command))
         return;
     struct groups_job *job = mem_calloc(1, sizeof *job);
     command->job = job; /* The command frees the job. */
     job->queue = q->number;
     job->until_ms = node_now_ms() + GROUPS_SCAN_MS;
-    job->reasons.total = dead_letters_count(replica_state(command->node->replica), q);
+    job->reasons.total = queue_dead_letters(replica_state(command->node->replica), q);
     groups_step(command);
 }

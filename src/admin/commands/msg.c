@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/plural.h"
 #include "base/printable.h"
+#include "broker/dead_letters.h"
 #include "broker/message_history.h"
 #include "broker/scan.h"
 #include "queue/bulk.h"
@@ -111,8 +112,12 @@ handle_msg_history(struct command *command)
     if (q == NULL)
         return;
     struct message *m = NULL;
-    if (!command_has_scanned(command, scan_find(b, q, &id, FIND_LIVE | FIND_DEAD, &m),
-                             command_run))
+    const struct queue *dlq =
+        dead_letters_shared_queue(replica_state(command->node->replica), q);
+    unsigned flags = FIND_LIVE | FIND_DEAD;
+    if (dlq != NULL && caller_has(command, ACCESS_TO_READ, dlq->name))
+        flags |= FIND_SHARED;
+    if (!command_has_scanned(command, scan_find(b, q, &id, flags, &m), command_run))
         return;
     if (m == NULL) {
         command_fail(command, EXIT_NOT_FOUND, "there is no message %s in queue %s",

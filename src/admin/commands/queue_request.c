@@ -3,6 +3,7 @@
  * administrator of every queue. An access key is limited to the queues on which it
  * has permissions. */
 #include "admin/args.h"
+#include "admin/authz.h"
 #include "admin/commands/table.h"
 #include "broker/authz.h"
 #include "broker/events.h"
@@ -56,7 +57,8 @@ handle_admin_request(struct command *command)
     }
     command->queue_permissions = permissions_for(r);
     const struct queue *q = find_queue(command, text.size);
-    if (q == NULL) {
+    if (q == NULL || (r->rpc.kind == RPC_ADMIN && authz_covers_shared(r->admin) &&
+                      !caller_require_shared(command, permissions_for(r), q))) {
         rpc_free(&r->rpc);
         return;
     }

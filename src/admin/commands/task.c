@@ -52,6 +52,41 @@ put_replay(struct command *command,
                  (double)estimate_ms(task) / 1000);
 }
 
+/* Reports the messages that a redrive or move has merged or left behind. */
+static void
+put_outcome(struct bytes *text, struct json_writer *w, const struct queue_task *task)
+{
+    static const struct {
+        const char *member;
+        const char *label;
+    } kinds[REMAINING_KINDS] = {
+        [REMAINING_WAITING] = {"remaining_waiting",
+                               "waiting (newer, not selected or of durability 0)"},
+        [REMAINING_IN_FLIGHT] = {"remaining_in_flight", "in flight"},
+        [REMAINING_DEAD] = {"remaining_dead", "dead"},
+        [REMAINING_ARCHIVED] = {"remaining_archived",
+                                "not yet read from a topic's archive"},
+    };
+    uint64_t sum = 0;
+    json_put_u64(w, "merged", task->merged);
+    if (task->merged > 0)
+        bytes_printf(text, ", of which %llu merged with a copy that was already there",
+                     (unsigned long long)task->merged);
+    /* A redrive that has ended early has not seen all of its dead letters. */
+    if (task->kind == TASK_MOVE ? task->state == TASK_RUNNING
+                                : task->state != TASK_FINISHED)
+        return;
+    for (unsigned i = 0; i < REMAINING_KINDS; i++) {
+        if (task->remaining[i] == 0)
+            continue;
+        json_put_u64(w, kinds[i].member, task->remaining[i]);
+        bytes_printf(text, "%s %llu %s", sum == 0 ? "; remaining:" : ",",
+                     (unsigned long long)task->remaining[i], kinds[i].label);
+        sum += task->remaining[i];
+    }
+    json_put_u64(w, "remaining", sum);
+}
+
 void
 command_put_task(struct command *command,
                  struct json_writer *w,
@@ -94,6 +129,8 @@ command_put_task(struct command *command,
                      (unsigned long long)task->total, plural(task->total), q->name,
                      task->kind == TASK_REDRIVE ? "redriven" : "moved",
                      task->target != 0 ? " to " : "", task->target_name);
+    if (!task_has_cursor(task->kind))
+        put_outcome(text, w, task);
     const char *waits_for =
         broker_task_waits_for(replica_broker(command->node->replica), q, task);
     if (waits_for != NULL) {

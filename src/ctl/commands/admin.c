@@ -254,6 +254,9 @@ put_request(const char *cmd, const char *id, struct bytes *out)
     json_put_string(&w, "cmd", cmd);
     if (id != NULL)
         json_put_string(&w, "id", id);
+    /* These requests also search a shared dead-letter queue. */
+    if (strstr(cmd, "dlqmsg") != NULL || strcmp(cmd, "history") == 0)
+        json_put_bool(&w, "details", true);
     json_object_end(&w);
 }
 

@@ -143,6 +143,8 @@ redrive_one(struct bulk *b, const char *id)
     json_object_begin(&w, NULL);
     json_put_string(&w, "cmd", b->o->is_dry_run ? "getdlqmsg" : "redrive");
     json_put_string(&w, "id", id);
+    if (b->o->is_dry_run)
+        json_put_bool(&w, "details", true);
     json_object_end(&w);
     code = admin_begin(&a, b->o);
     if (code == CTL_DONE)

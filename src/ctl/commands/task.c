@@ -21,6 +21,7 @@ struct seen {
     char waits_for[128]; /* The reason why the task is blocked, or empty. */
     uint64_t moved;
     uint64_t total;
+    bool is_futile; /* True if a redrive could return none of its dead letters. */
 };
 
 /* Parses a task from a reply. Returns false if the reply does not describe a task. */
@@ -40,6 +41,9 @@ read_task(const struct control_reply *a, struct seen *seen)
                                sizeof seen->waits_for);
         seen->moved = reply_u64(&task, "moved");
         seen->total = reply_u64(&task, "total");
+        seen->is_futile =
+            seen->moved == 0 && reply_u64(&task, "remaining") > 0 &&
+            slice_equal(reply_text(&task, "kind"), slice_from_text("redrive"));
     }
     json_object_fini(&task);
     return is_task;
@@ -83,7 +87,9 @@ watch(const struct options *o, struct control_reply *a)
     ctl_progress_begin(&progress, "task", PROGRESS_COUNT);
     while (code == CTL_DONE && read_task(a, &seen)) { /* Ends when the task ends. */
         if (strcmp(seen.state, "running") != 0) {
-            a->exit = strcmp(seen.state, "finished") == 0 ? CTL_DONE : CTL_FAILED;
+            a->exit = strcmp(seen.state, "finished") == 0 && !seen.is_futile
+                          ? CTL_DONE
+                          : CTL_FAILED;
             break;
         }
         if (seen.waits_for[0] != '\0' &&

@@ -111,6 +111,15 @@ read_message(struct request_parser *p, struct request *r, uint16_t *code)
 }
 
 static bool
+read_dead_letter(struct request_parser *p, struct request *r, uint16_t *code)
+{
+    const struct json_member *details = json_find(&p->object, "details");
+    if (details != NULL && !field_bool(details, &r->admin->is_detailed))
+        code_add(code, FAILURE_FILTER);
+    return read_message(p, r, code);
+}
+
+static bool
 read_addmsg(struct request_parser *p, struct request *r, uint16_t *code)
 {
     const struct request_source source = {.role = ROLE_ADMIN, .type = QUEUE_DISTRIBUTE};
@@ -231,13 +240,13 @@ static const struct command {
     [ADMIN_DELMSG] = {"delmsg", read_message},
     [ADMIN_MOVETODLQ] = {"movetodlq", read_message},
     [ADMIN_GETDLQMSGS] = {"getdlqmsgs", read_page},
-    [ADMIN_GETDLQMSG] = {"getdlqmsg", read_message},
-    [ADMIN_DELDLQMSG] = {"deldlqmsg", read_message},
+    [ADMIN_GETDLQMSG] = {"getdlqmsg", read_dead_letter},
+    [ADMIN_DELDLQMSG] = {"deldlqmsg", read_dead_letter},
     [ADMIN_GETCFG] = {"getcfg", read_nothing},
     [ADMIN_SETCFG] = {"setcfg", read_setcfg},
     [ADMIN_REDRIVE] = {"redrive", request_read_redrive},
     [ADMIN_PURGE] = {"purge", request_read_purge},
-    [ADMIN_HISTORY] = {"history", read_message},
+    [ADMIN_HISTORY] = {"history", read_dead_letter},
     [ADMIN_AUDIT] = {"audit", read_events},
     [ADMIN_NOTIFICATIONS] = {"notifications", read_events},
     [ADMIN_REMOTE] = {NULL, read_nothing},

@@ -155,20 +155,64 @@ START_TEST(a_step_waits_for_the_commit_of_the_previous_step)
 }
 END_TEST
 
-START_TEST(a_move_skips_in_flight_delayed_and_durability_0_messages)
+START_TEST(a_move_keeps_delays_and_counts_what_remains)
 {
     struct world w;
     begin(&w, TASK_MOVE, 0);
     send_text(&w, "held", 0);
     receive(&w);
-    send_text(&w, "delayed", 5);
+    struct uuid delayed = send_text(&w, "delayed", 5);
+    uint64_t due_ms = queue_message(world_queue(&w), &delayed)->ready_ms;
     struct uuid id = send_text(&w, "ready", 0);
     set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
     send_text(&w, "volatile", 0);
     ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
     advance(&w, 1, 1);
-    expect(&w, "demo", TASK_FINISHED, 1);
+    expect(&w, "demo", TASK_FINISHED, 2);
     ck_assert_ptr_nonnull(queue_message(named(&w, "dlq"), &id));
+    const struct message *m = queue_message(named(&w, "dlq"), &delayed);
+    ck_assert_uint_eq(m->ready_ms, due_ms);
+    ck_assert_uint_ge(message_retained_since_ms(m), due_ms);
+    ck_assert_uint_eq(newest(&w, "demo")->remaining[REMAINING_IN_FLIGHT], 1);
+    ck_assert_uint_eq(newest(&w, "demo")->remaining[REMAINING_WAITING], 1);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(only_an_ordered_queue_restarts_the_retention_of_a_dead_letter)
+{
+    struct world w;
+    begin(&w, TASK_MOVE, 0);
+    if (_i == 1)
+        set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    struct uuid id = send_text(&w, "poison", 0);
+    advance(&w, 1, 60000);
+    dead_letter_next(&w);
+    ck_assert_uint_eq(queue_message(named(&w, "dlq"), &id)->delivery.renewed_secs,
+                      _i == 1 ? 60 : 0);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_redrive_passes_many_other_messages_in_a_shared_queue)
+{
+    struct world w;
+    const struct task_spec spec = {.kind = TASK_REDRIVE, .rate = 1};
+    begin(&w, TASK_MOVE, 0);
+    send_many(&w, LIMIT_BULK_MESSAGES + 80);
+    ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
+    advance(&w, 12, 2);
+    for (int i = 0; i < 2; i++) {
+        send_text(&w, "poison", 0);
+        dead_letter_next(&w);
+    }
+    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &spec), 0);
+    advance(&w, 3, 500);
+    expect(&w, "demo", TASK_RUNNING, 1);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, 0);
+    advance(&w, 1, 1000);
+    expect(&w, "demo", TASK_CANCELLED, 1);
+    ck_assert_uint_eq(named(&w, "dlq")->counts.messages, LIMIT_BULK_MESSAGES + 81);
     fixture_end(&w);
 }
 END_TEST
@@ -318,7 +362,10 @@ suite_tasks(void)
     tcase_add_loop_test(tc, the_next_leader_resumes_a_task_and_skips_newer_dead_letters,
                         0, TASK_MOVE + 1);
     tcase_add_test(tc, a_step_waits_for_the_commit_of_the_previous_step);
-    tcase_add_test(tc, a_move_skips_in_flight_delayed_and_durability_0_messages);
+    tcase_add_test(tc, a_move_keeps_delays_and_counts_what_remains);
+    tcase_add_loop_test(
+        tc, only_an_ordered_queue_restarts_the_retention_of_a_dead_letter, 0, 2);
+    tcase_add_test(tc, a_redrive_passes_many_other_messages_in_a_shared_queue);
     tcase_add_test(tc, a_task_waits_for_capacity_and_eventually_fails);
     tcase_add_test(tc, a_task_fails_without_a_target_queue);
     tcase_add_test(tc, recent_and_running_tasks_survive_a_snapshot);
