@@ -96,7 +96,7 @@ client_new(struct broker *b,
         .phase = CLIENT_VERIFYING,
         .is_link = reattach_state->is_link,
         .link_options = reattach_state->link_options,
-        .is_extended = reattach_state->is_extended,
+        .policy = consumer_policy_of(reattach_state->consumer_kind),
         .is_paused = origin_is_paused(b, from->origin),
         .role = reattach_state->role,
         .type = reattach_state->type,
@@ -135,7 +135,7 @@ client_log_in(struct broker *b, struct leader_queue *lq, struct request *login)
         .type = login->login->type,
         .is_link = login->login->link.name_size > 0,
         .link_options = link->options,
-        .is_extended = login->login->is_extended,
+        .consumer_kind = consumer_kind_of(login->login),
     };
     struct client *c = client_new(b, lq, &login->rpc, &reattach_state);
     if (c->is_link) {

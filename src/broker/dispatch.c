@@ -60,7 +60,7 @@ static bool
 may_emit(const struct client *c)
 {
     uint64_t unsent = unsent_bytes(c);
-    uint64_t max = c->is_link
+    uint64_t max = c->policy->uses_credit
                        ? LIMIT_LINK_UNSENT_BYTES
                        : c->lq->queue->settings[SETTING_MAX_WRITE_QUEUE_BYTES] / 2;
     return c->phase == CLIENT_OPEN && (unsent == 0 || unsent < max);
@@ -91,11 +91,11 @@ delivery_of(const struct client *c, const struct message *m)
     struct delivery *d = delivery_new(c, m->body, &m->fields);
     d->id = m->id;
     d->has_id = true;
-    if (c->is_link || c->is_extended || (m->deliveries > 1 && counts_deliveries(m)))
+    if (c->policy->shows_delivery_count || (m->deliveries > 1 && counts_deliveries(m)))
         d->deliveries = m->deliveries;
     /* m->history is allocated when m first returns to the queue, so it shows that an
      * earlier consumer has received m. */
-    d->was_acquired = m->history != NULL && (c->link_options & LINK_STANDARD_OUTCOMES);
+    d->was_acquired = m->history != NULL && c->policy->shows_acquired;
     if (m->delivery.source_queue == 0)
         return d;
     struct dead_delivery *dead = mem_realloc(d, sizeof *dead);
@@ -151,7 +151,8 @@ wants_more(const struct consumer *consumer)
         (consumer->stalls > 0 && x->unacked_count > 0))
         return false;
     return x->unacked_count < x->capacity &&
-           (!x->is_link || consumer->client->delivered < consumer->credit.limit);
+           (!consumer->policy->uses_credit ||
+            consumer->client->delivered < consumer->credit.limit);
 }
 
 bool
@@ -288,7 +289,7 @@ dispatch_settings_changed(struct broker *b, struct leader_queue *lq)
          n = tree_next(n)) {
         struct consumer *consumer =
             consumer_of(CONTAINER_OF(n, struct session, in_session_order));
-        if (consumer->session->is_link || consumer->round_robin_seq == 0)
+        if (consumer->policy->takes_turns || consumer->round_robin_seq == 0)
             continue;
         unlink_ready(consumer);
         consumer->round_robin_seq = 0;
@@ -370,7 +371,7 @@ deliver_to(struct broker *b, struct consumer *consumer, struct message *m)
     if (m->delivery.shared_losses > 0 || m->delivery.solo_losses > 0)
         consumer = isolation_select(b, consumer, m);
     if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN ||
-        (consumer->session->is_link &&
+        (consumer->policy->takes_turns &&
          lq->ready_consumers.count + lq->ready_selective > 1))
         consumer_move_back(consumer);
     if (consumer->is_presettled)

@@ -34,6 +34,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/clock.c src/broker/clock.h \
 	src/broker/compaction.c \
 	src/broker/connection.c src/broker/connection.h \
+	src/broker/consumer_policy.c src/broker/consumer_policy.h \
 	src/broker/content_dedup.c src/broker/content_dedup.h \
 	src/broker/copy.c src/broker/copy.h \
 	src/broker/dead_letters.c src/broker/dead_letters.h \

@@ -30,6 +30,7 @@
 #include "broker/broker.h"
 #include "broker/clock.h"
 #include "broker/connection.h"
+#include "broker/consumer_policy.h"
 #include "broker/disk_space.h"
 #include "broker/dispatch.h"
 #include "broker/events.h"
@@ -177,6 +178,9 @@ struct consumer {
     struct leader_queue *lq;
     /* The connected client, or NULL while the session is saved for a resume. */
     struct client *client;
+    /* The policy of the session's last client under this leader. Until there is one, it is the most
+     * basic policy of the session's protocol. */
+    const struct consumer_policy *policy;
     struct tree_node in_ready;
     struct tree_node in_saved;
     /* The identity of the current or last client. It is empty if no client has connected to
@@ -198,8 +202,6 @@ struct consumer {
     /* True while the session is retained for its gateway to reattach it
      * (broker_await_gateways()). It is then not in lq->saved. */
     bool is_awaited;
-    /* True if the session's last client under this leader used the extended mode. */
-    bool is_extended;
     /* How often the consumer has stalled since it last responded (broker/ack_timeout.h). */
     uint8_t stalls;
     enum restriction restriction;
@@ -251,6 +253,7 @@ struct client {
     struct tenant *tenant;
     /* The count of the tenant's clients on this queue (broker/client_share.h), or NULL. */
     struct client_share *share;
+    const struct consumer_policy *policy;
     /* The consumer of a subscriber in distribute mode, otherwise NULL. */
     struct consumer *consumer;
     struct browser
@@ -280,8 +283,6 @@ struct client {
     enum login_role role;
     uint16_t link_options; /* A mask of enum link_option, or 0 if !is_link. */
     bool is_link;
-    /* True if the client uses the WebSocket protocol's extended mode. */
-    bool is_extended;
     bool is_timed_out; /* See signal.is_timed_out. */
     bool is_paused;    /* True while deliveries to the client's gateway are paused. */
 };

@@ -18,7 +18,7 @@
 bool
 isolation_applies_to(const struct consumer *consumer)
 {
-    return consumer->is_extended || (consumer->link_options & LINK_STANDARD_OUTCOMES) ||
+    return consumer->policy->always_counts_losses ||
            consumer->lq->queue->settings[SETTING_MAX_DELIVERIES] > 0;
 }
 

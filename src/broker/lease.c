@@ -125,13 +125,14 @@ requeue_after_node_loss(struct broker *b, struct message *m)
 uint64_t
 requeue_released(struct broker *b, struct message *m, uint64_t ready_ms)
 {
-    bool is_websocket = m->state == MESSAGE_UNACKED && !m->consumer->is_link;
+    bool is_retry =
+        m->state == MESSAGE_UNACKED && consumer_of(m->consumer)->policy->counts_retries;
     m->was_retried = true;
     struct record_return back = {
         .id = m->id,
         .ready_ms = ready_ms,
         .order = m->queue->next_order,
-        .cause = is_websocket ? RETURN_RETRY : RETURN_RELEASED,
+        .cause = is_retry ? RETURN_RETRY : RETURN_RELEASED,
     };
     return return_one(b, m, &back);
 }
@@ -148,7 +149,7 @@ requeue_failed(struct broker *b,
         .cause = (uint8_t)cause,
         .history_kind = kind,
     };
-    if ((consumer_of(m->consumer)->link_options & LINK_STANDARD_OUTCOMES) &&
+    if (consumer_of(m->consumer)->policy->failed_keeps_position &&
         m->queue->settings[SETTING_RETRY_DELAY_SECS] == 0) {
         back.ready_ms = m->ready_ms;
         back.order = m->order;

@@ -176,7 +176,7 @@ open_client(struct broker *b, struct client *c, struct request *r)
 {
     struct current_request outer = reply_log_begin(b, &r->rpc, false);
     client_open(c);
-    if (c->is_extended)
+    if (r->login->is_extended)
         r->login->settings = settings_of(c->lq->queue);
     if (c->role == ROLE_SUBSCRIBER && c->type == QUEUE_DISTRIBUTE) {
         open_subscriber(b, c, r);

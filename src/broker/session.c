@@ -36,6 +36,8 @@ consumer_new_saved(struct leader_queue *lq, struct session *x)
     /* A new leader's EPOCH record marks every remaining session as saved. */
     assert(x->is_saved);
     struct consumer *consumer = consumer_new(lq, x);
+    consumer->policy = consumer_policy_of(x->is_link ? CONSUMER_AMQP_RESTRICTED
+                                                     : CONSUMER_WEBSOCKET_BASE);
     consumer->expires_at_once =
         x->is_link || (x->unacked_count == 0 && !x->has_received);
     tree_insert(&lq->saved, &consumer->in_saved);
@@ -52,7 +54,7 @@ session_max_capacity(const struct queue *q)
 bool
 session_allows_capacity(const struct client *c, uint32_t capacity)
 {
-    return (capacity > 0 || c->is_extended) &&
+    return (capacity > 0 || c->policy->allows_zero_capacity) &&
            capacity <= session_max_capacity(c->lq->queue);
 }
 
@@ -72,7 +74,7 @@ session_begin(struct broker *b, struct client *c, uint32_t capacity)
                       &fields);
     struct consumer *consumer = consumer_new(lq, x);
     consumer->client = c;
-    consumer->is_extended = c->is_extended;
+    consumer->policy = c->policy;
     consumer->assign_batch = batch_open_number(b);
     c->consumer = consumer;
 }
@@ -164,7 +166,7 @@ session_continue(struct broker *b,
     consumer->is_resumed_here = true;
     consumer->is_replay = is_replay;
     consumer->client = c;
-    consumer->is_extended = c->is_extended;
+    consumer->policy = c->policy;
     c->consumer = consumer;
     struct list_node *first = list_first(&x->unacked);
     consumer->next_emit =
@@ -188,7 +190,7 @@ session_reattach(struct broker *b, struct client *c, struct consumer *consumer)
     consumer->assign_batch = batch_open_number(b);
     consumer->expires_at_once = consumer->is_awaited = false;
     consumer->client = c;
-    consumer->is_extended = c->is_extended;
+    consumer->policy = c->policy;
     c->consumer = consumer;
 }
 
@@ -243,18 +245,17 @@ holds_volatile(const struct session *x)
 /* The end of a session causes at most one RETURN record for each unacked message. */
 BATCH_ASSERT_BOUNDED(LIMIT_LINK_CAPACITY, 0);
 
-/* Requeues the messages that were never sent, without counting their deliveries. A
- * link's messages return to their old positions. Other messages get new order
- * numbers. */
+/* Requeues the messages that were never sent, without counting their deliveries. */
 static void
 return_all_unseen(struct broker *b, const struct session *x)
 {
-    if (!x->is_link && !isolation_applies_to(consumer_of(x)))
+    bool keeps_position = consumer_of(x)->policy->unseen_keeps_position;
+    if (!keeps_position && !isolation_applies_to(consumer_of(x)))
         return;
     uint64_t order = x->queue->next_order + x->unacked_count;
     LIST_FOREACH_SAFE (node, &x->unacked) {
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
-        if (m->is_unseen && x->is_link)
+        if (m->is_unseen && keeps_position)
             requeue_in_place(b, m);
         else if (m->is_unseen)
             requeue_unseen(b, m, order++);
@@ -275,8 +276,8 @@ return_all_lost(struct broker *b, const struct session *x, uint8_t kind)
     }
 }
 
-/* Requeues the messages that an AMQP client had received when it ended a link without
- * the option LINK_STANDARD_OUTCOMES. Most of them were only prefetched, so their deliveries count, but not as failures or as
+/* Requeues the messages that a client had received when it ended a link whose policy is
+ * CLOSE_FAILS_OLDEST. Most of them were only prefetched, so their deliveries count, but not as failures or as
  * losses (broker/isolation.h).
  *
  * The oldest message is treated differently, because an application that fails on a
@@ -362,14 +363,15 @@ return_all_sent(struct broker *b,
                 enum session_ending ending)
 {
     const struct session *x = consumer->session;
+    enum close_effect on_close = consumer->policy->on_close;
     bool has_detached = consumer->link_end == LINK_END_DETACHED;
     if (consumer->is_revoked)
         return_all_interrupted(b, x, MSG_HISTORY_REVOKED);
     else if (queue_is_fenced(x->queue))
         return_all_interrupted(b, x, MSG_HISTORY_CLOSED);
-    else if (has_detached && (consumer->link_options & LINK_STANDARD_OUTCOMES))
+    else if (has_detached && on_close == CLOSE_RELEASES)
         mark_all_unseen(x);
-    else if (has_detached)
+    else if (has_detached && on_close == CLOSE_FAILS_OLDEST)
         return_all_detached(b, consumer);
     else if (x->is_link && ending == ENDING_LOST &&
              consumer->link_end == LINK_END_NODE_LOST)

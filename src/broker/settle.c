@@ -57,7 +57,8 @@ settle_check_outcome(const struct client *c,
                      const struct message *m,
                      const struct settle_fields *settle)
 {
-    return settle->outcome == OUTCOME_REJECT && m->fields.durability == 0 && !c->is_link
+    return settle->outcome == OUTCOME_REJECT && m->fields.durability == 0 &&
+                   !c->policy->may_reject_volatile
                ? FAILURE_NACK
                : 0;
 }
@@ -89,14 +90,14 @@ type_of(const struct message *m, bool is_ack)
 
 /* Returns true if the rejected message m must be dead-lettered although its queue has
  * on-reject set to discard. A queue that was created through the AMQP address
- * queues/NAME has that setting. A consumer with the option LINK_STANDARD_OUTCOMES still
+ * queues/NAME has that setting. A consumer on a plain address still
  * expects a rejected message to be dead-lettered. */
 static bool
 overrides_discard(const struct message *m)
 {
     return m->queue->settings[SETTING_ON_REJECT] == POLICY_DISCARD &&
            m->state == MESSAGE_UNACKED &&
-           (consumer_of(m->consumer)->link_options & LINK_STANDARD_OUTCOMES);
+           consumer_of(m->consumer)->policy->reject_never_discards;
 }
 
 uint64_t
@@ -147,7 +148,9 @@ release_time_ms(const struct broker *b,
 {
     if (settle->has_retry)
         return b->clock.time_ms + settle->retry_ms;
-    return m->consumer->is_link ? 0 : b->clock.time_ms + message_backoff_ms(m);
+    return consumer_of(m->consumer)->policy->has_default_backoff
+               ? b->clock.time_ms + message_backoff_ms(m)
+               : 0;
 }
 
 /* Applies the requested outcome and returns the batch that the reply must wait for. */

@@ -437,7 +437,7 @@ record_login(struct gateway_client *client,
     s->is_link = login->link.name_size > 0;
     s->is_presettled = login->link.is_presettled;
     s->link_options = login->link.options;
-    s->is_extended = login->is_extended;
+    s->consumer_kind = consumer_kind_of(login);
     s->session = replied->reply.id;
     if (s->role == ROLE_SUBSCRIBER && client->identity == NULL)
         client->identity = mem_copy(&login->identity, sizeof login->identity);

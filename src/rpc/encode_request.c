@@ -409,7 +409,7 @@ code_attach(struct codec *c, struct reattach *a)
     CODE(c, s->is_link);
     CODE(c, s->is_presettled);
     CODE(c, s->link_options);
-    CODE(c, s->is_extended);
+    CODE_UP_TO(c, s->consumer_kind, CONSUMER_KIND_COUNT - 1);
     CODE(c, s->is_listening);
     CODE(c, s->push_secs);
     CODE(c, s->last_event);

@@ -7,9 +7,30 @@
 #ifndef HF_RPC_REATTACH_H
 #define HF_RPC_REATTACH_H
 
+#include "rpc/link_options.h"
 #include "rpc/rpc.h"
 
 #define REATTACH_SENT_MAX (2 * LIMIT_LINK_CAPACITY)
+
+/* The number of a client's policy (broker/consumer_policy.h). */
+enum consumer_kind {
+    CONSUMER_WEBSOCKET_BASE,
+    CONSUMER_WEBSOCKET_EXTENDED,
+    CONSUMER_AMQP_RESTRICTED, /* A link with the address queues/NAME. */
+    CONSUMER_AMQP_PLAIN,
+    CONSUMER_KIND_COUNT
+};
+
+/* Returns the kind of consumer that a login selects. */
+static inline enum consumer_kind
+consumer_kind_of(const struct login_fields *login)
+{
+    if (login->link.name_size == 0)
+        return login->is_extended ? CONSUMER_WEBSOCKET_EXTENDED
+                                  : CONSUMER_WEBSOCKET_BASE;
+    return login->link.options & LINK_STANDARD_OUTCOMES ? CONSUMER_AMQP_PLAIN
+                                                        : CONSUMER_AMQP_RESTRICTED;
+}
 
 /* The client state that is not replicated and is therefore lost when the leader
  * changes. */
@@ -20,7 +41,7 @@ struct reattach_state {
     bool is_link;
     bool is_presettled;
     uint16_t link_options; /* See link_fields.options. */
-    bool is_extended;
+    enum consumer_kind consumer_kind;
     bool is_listening;  /* True if the client is subscribed to notifications. */
     uint32_t push_secs; /* The interval of live statistics, or 0 if they are off. */
     /* If is_listening, the number of the last notification received. */

@@ -95,8 +95,8 @@ __wrap_broker_reattach(struct broker *b, struct reattach *attach)
     checker_world()->counts.attached++;
     if (mutant_breaks(BROKEN_RESEND))
         attach->sent_count = 0;
-    if (mutant_breaks(BROKEN_EXTENDED))
-        attach->state.is_extended = false;
+    if (mutant_breaks(BROKEN_EXTENDED) && !attach->state.is_link)
+        attach->state.consumer_kind = CONSUMER_WEBSOCKET_BASE;
     const struct queue *q = state_queue(b->state, attach->state.login_token.queue);
     if (q != NULL && mutant_breaks(BROKEN_MISSED))
         leader_queue_of(q)->has_copied = false;

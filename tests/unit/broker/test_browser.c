@@ -115,6 +115,7 @@ attach_browser(const char *selector)
     browser = (struct reattach_state){.login_token = r->login->login_token,
                                       .role = ROLE_SUBSCRIBER,
                                       .is_link = true,
+                                      .consumer_kind = CONSUMER_AMQP_PLAIN,
                                       .link_options = r->login->link.options};
     rpc_free(&r->rpc);
 }

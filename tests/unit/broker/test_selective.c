@@ -93,8 +93,10 @@ attach(uint32_t link, uint16_t options, const char *selector, uint64_t limit)
     r->login->link = (struct link_fields){4, "demo", .options = options};
     if (selector != NULL)
         r->login->link.selector = blob_copy(slice_from_text(selector));
-    states[link] = (struct reattach_state){
-        .role = r->login->role, .is_link = true, .link_options = options};
+    states[link] = (struct reattach_state){.role = r->login->role,
+                                           .is_link = true,
+                                           .consumer_kind = consumer_kind_of(r->login),
+                                           .link_options = options};
     world_send(&w, r);
     if (limit > 0)
         credit(link, limit, 0);
