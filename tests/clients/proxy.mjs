@@ -64,6 +64,7 @@ class ProxiedConnection {
   isSilent = false;
   #mayStillPass = PASS_WHEN_CAUGHT;
   #held = [];
+  #withheld = []; // The frames that the driver has missed since its login was trapped.
   #awaitingReply = []; // The { kind, count } of each frame that the node has not replied to, in order.
 
   constructor(proxy, driver, node, nodeId) {
@@ -82,6 +83,12 @@ class ProxiedConnection {
 
   release() {
     if (this.#held.length > 0) this.node.write(Buffer.concat(this.#held.splice(0)));
+  }
+
+  completeLogin() {
+    if (this.caught !== "login") return;
+    this.caught = undefined;
+    this.driver.write(Buffer.concat(this.#withheld.splice(0)));
   }
 
   cut() {
@@ -108,7 +115,7 @@ class ProxiedConnection {
     return mayPass;
   }
 
-  #fromNode({ entries }) {
+  #fromNode({ bytes, entries }) {
     const { events } = this.proxy;
     const [{ status, code }] = entries;
     const { kind: to, count } = status ? this.#awaitingReply.shift() : {};
@@ -119,6 +126,7 @@ class ProxiedConnection {
       for (const json of entries) events.push({ event: "reply", to, code: json.code, batchSize: json.batchSize });
     } else if (this.caught !== "login" || !code) this.lostReplies += count;
     else this.caught = undefined; // Only a successful login triggers the trap.
+    if (this.caught === "login") this.#withheld.push(bytes);
     return !this.caught;
   }
 }

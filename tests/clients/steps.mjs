@@ -118,6 +118,11 @@ export class ScenarioRun {
     this.proxy.cut();
   }
 
+  completeLogin() {
+    this.proxy.trap = {};
+    for (const connection of this.proxy.connections) connection.completeLogin();
+  }
+
   outage(isDown) {
     this.proxy.isDown = isDown;
     if (isDown) this.cut();

@@ -74,7 +74,7 @@ type session struct {
 	isCatchingUp     bool
 	isFlushScheduled bool
 	isClosing        bool
-	isLoggingOut     bool
+	awaitsReply      bool // true during a login or a logout, when the session may have unknown messages in flight
 	closeTimer       *time.Timer
 }
 
@@ -131,6 +131,7 @@ func (s *session) close() {
 }
 
 func (s *session) login() fields {
+	s.awaitsReply = true
 	s.offered = s.wantedCapacity()
 	login := fields{"role": "subscriber", "capacity": s.offered}
 	if s.id != "" {
@@ -141,6 +142,7 @@ func (s *session) login() fields {
 
 func (s *session) loggedIn(conn *connection, reply *frame) {
 	isResumed := s.id != ""
+	s.awaitsReply = false
 	s.conn, s.id, s.hasReceived, s.refusedAt = conn, reply.SessionID, isResumed, time.Time{}
 	s.maxCapacity, s.repliesBeforeLogout = reply.Settings.MaxCapacity, 0
 	conn.onPush = func(f *frame) {
@@ -161,7 +163,7 @@ func (s *session) loggedIn(conn *connection, reply *frame) {
 }
 
 func (s *session) lost(err *Error) {
-	s.conn, s.isLoggingOut = nil, false
+	s.conn, s.awaitsReply = nil, false
 	if err.Code == codeCannotResume {
 		// The server may not have noticed yet that the old connection is closed, so the resume is retried for a while.
 		// The server does not save a session that never received a message, so such a session is abandoned at once.
@@ -272,7 +274,7 @@ func (s *session) wantedCapacity() int { return min(s.owner.capacity(), s.maxCap
 
 func (s *session) flush() {
 	if s.conn == nil {
-		if s.isClosing && len(s.inFlight) == 0 && !s.isLoggingOut {
+		if s.isClosing && len(s.inFlight) == 0 && !s.awaitsReply {
 			s.stop(errStopped)
 		}
 		return
@@ -296,7 +298,7 @@ func (s *session) flush() {
 	}
 	if s.isClosing && s.repliesBeforeLogout == 0 {
 		s.conn.request(encode(fields{"logout": true}), func(*frame) { s.stop(errStopped) })
-		s.conn, s.isLoggingOut = nil, true
+		s.conn, s.awaitsReply = nil, true
 	}
 }
 

@@ -45,7 +45,8 @@ export class Session {
   #isCatchingUp = false;
   #isFlushScheduled = false;
   #isClosing = false;
-  #isLoggingOut = false;
+  // True during a login or a logout. A session that closes waits for the reply, because it may have messages in flight.
+  #awaitsReply = false;
 
   /**
    * `owner` has the callbacks capacity(), onLogin(), onDelivery(delivery) and onRevocation(delivery, error). A revoked
@@ -93,6 +94,7 @@ export class Session {
   // --- Callbacks of the Reconnector ---
 
   login() {
+    this.#awaitsReply = true;
     this.#capacity = this.#wantedCapacity();
     const resume = this.#saved && { sessionid: this.#saved.id, replay: true };
     return { role: "subscriber", capacity: this.#capacity, ...resume };
@@ -101,6 +103,7 @@ export class Session {
   loggedIn(connection, { sessionid, settings }) {
     const isResumed = this.#saved !== undefined;
     this.#connection = connection;
+    this.#awaitsReply = false;
     this.#saved = { id: sessionid, hasReceived: isResumed };
     this.#maxCapacity = settings["max-subscriber-capacity"];
     this.#repliesBeforeLogout = 0;
@@ -116,7 +119,7 @@ export class Session {
 
   lost(error) {
     this.#connection = undefined;
-    this.#isLoggingOut = false;
+    this.#awaitsReply = false;
     if (error.code === CANNOT_RESUME) {
       // The server may not have noticed yet that the old connection is closed, so the resume is retried for a while.
       // The server does not save a session that never received a message, so such a session is abandoned immediately.
@@ -202,7 +205,7 @@ export class Session {
 
   #flush() {
     if (!this.#connection) {
-      if (this.#isClosing && this.#inFlight.size === 0 && !this.#isLoggingOut) this.#reconnector.stop();
+      if (this.#isClosing && this.#inFlight.size === 0 && !this.#awaitsReply) this.#reconnector.stop();
       return;
     }
     // A lower capacity is sent before the settlements, and a higher capacity after them. In the other order, the server
@@ -216,7 +219,7 @@ export class Session {
     if (this.#isClosing && this.#repliesBeforeLogout === 0) {
       this.#connection.request('{"logout":true}', () => this.#reconnector.stop());
       this.#connection = undefined;
-      this.#isLoggingOut = true;
+      this.#awaitsReply = true;
     }
   }
 

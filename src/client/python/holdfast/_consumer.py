@@ -285,7 +285,7 @@ class Dispatcher:
             self._settle_all(call, REQUEUE)
             call.cancel("shutdown")
         error = HoldfastError(Code.TIMEOUT, f"the consumer of {self.queue!r} stopped with unconfirmed acks")
-        self._set_shutdown_timer(self._cluster.options.close_timeout, lambda: self._session.reconnector.stop(error))
+        self._set_shutdown_timer(self._cluster.options.close_timeout, lambda: self._session.time_out(error))
         self.wake()
 
     async def _run(self) -> HoldfastError | None:

@@ -84,6 +84,7 @@ class Session:
         # True while the server resends the in-flight messages after a resume. Settlements wait, because the resent
         # messages show which earlier settlements took effect.
         self._is_catching_up = False
+        self._is_logging_in = False  # if True, the server may already have assigned messages to the session
         self.reconnector = Reconnector(cluster, queue, self)
 
     def settle(self, delivery: Delivery, settlement: Frame) -> None:
@@ -129,7 +130,7 @@ class Session:
     def finish(self) -> None:
         """Logs out if that is possible now. The owner repeats the call after each wake()."""
         if not self._connection:
-            if not self._deliveries:
+            if not self._deliveries and not self._is_logging_in:
                 self.reconnector.stop()
         elif not self._pending_capacity_requests:
             # The server has confirmed capacity 0, so no delivery is in transit that the logout would count as an
@@ -137,13 +138,19 @@ class Session:
             self._connection.request('{"logout":true}', lambda reply: self.reconnector.stop())
             self._connection = None
 
+    def time_out(self, error: HoldfastError) -> None:
+        """Stops at the close timeout. Reports the error unless only a login was pending."""
+        self.reconnector.stop(None if self._is_logging_in and not self._deliveries else error)
+
     def login(self) -> Frame:
+        self._is_logging_in = True
         self._capacity = self._owner.capacity()
         resume = {"sessionid": self._session_id, "replay": True} if self._session_id else {}
         return {"role": "subscriber", "capacity": self._capacity, **resume}
 
     def logged_in(self, connection: Connection, reply: Frame) -> None:
         self._connection = connection
+        self._is_logging_in = False
         self._resume_until = math.inf if self._session_id else 0
         self._session_id = reply["sessionid"]
         connection.on_push = self._on_push
@@ -158,6 +165,7 @@ class Session:
 
     def lost(self, error: HoldfastError) -> None:
         self._connection = None
+        self._is_logging_in = False
         for delivery in list(self._deliveries.values()):
             if not delivery.on_withdrawn:  # no handler has seen the message, and the server will deliver it again
                 self._forget(delivery)
