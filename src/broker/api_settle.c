@@ -240,8 +240,9 @@ extend(struct broker *b, struct message *m, struct api_request *request, unsigne
         request->results[i].lease = m->delivery.lease;
         return batch;
     }
-    return m->state == MESSAGE_LEASED ? requeue_released(b, m, b->clock.time_ms)
-                                      : batch_required_for_read(b);
+    return m->state == MESSAGE_LEASED
+               ? requeue_released(b, m, RETURN_RELEASED, b->clock.time_ms)
+               : batch_required_for_read(b);
 }
 
 /* Deletes m and returns the batch that the reply waits for. If a connected consumer has

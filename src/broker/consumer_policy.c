@@ -9,6 +9,7 @@ static const struct consumer_policy policies[CONSUMER_KIND_COUNT] = {
         .has_default_backoff = true,
         .counts_retries = true,
         .on_close = CLOSE_REQUEUES,
+        .isolation_ms = 30000,
     },
     [CONSUMER_WEBSOCKET_EXTENDED] = {
         .allows_zero_capacity = true,
@@ -17,6 +18,7 @@ static const struct consumer_policy policies[CONSUMER_KIND_COUNT] = {
         .counts_retries = true,
         .counts_timeouts = true,
         .on_close = CLOSE_REQUEUES,
+        .isolation_ms = 30000,
         .always_counts_losses = true,
     },
     [CONSUMER_AMQP_RESTRICTED] = {
@@ -32,12 +34,16 @@ static const struct consumer_policy policies[CONSUMER_KIND_COUNT] = {
         .takes_turns = true,
         .shows_delivery_count = true,
         .shows_acquired = true,
+        .has_default_backoff = true,
+        .immediate_retries = 1, /* A single rollback preserves the order. */
         .counts_retries = true,
         .failed_keeps_position = true,
         .unseen_keeps_position = true,
         .reject_never_discards = true,
         .may_reject_volatile = true,
         .on_close = CLOSE_RELEASES,
+        /* The consumer may wait for a whole batch before it settles anything. */
+        .isolation_ms = 2000,
         .always_counts_losses = true,
     },
 };

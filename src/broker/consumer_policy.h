@@ -29,6 +29,8 @@ struct consumer_policy {
 
     /* A retry is delayed even if the queue has no retry-delay-secs. */
     bool has_default_backoff;
+    /* The number of retries that precede that default back-off. */
+    uint8_t immediate_retries;
     /* A retry that the consumer asks for counts towards max-retries. */
     bool counts_retries;
     /* An ack timeout counts towards max-retries. */
@@ -45,6 +47,8 @@ struct consumer_policy {
     enum close_effect on_close;
     /* Lost deliveries count even if the queue has no max-deliveries (broker/isolation.h). */
     bool always_counts_losses;
+    /* The first isolation period of a suspect, or 0 if the consumer never isolates one. */
+    uint32_t isolation_ms;
 };
 
 /* Returns the static policy for a kind of consumer. */

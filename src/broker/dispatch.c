@@ -329,6 +329,7 @@ assign(struct broker *b,
         }
     }
     m->is_unseen = true;
+    m->awaits_target = false;
     start_ack_timeout(b, lq, m);
     lq->queue->totals.delivered++;
     lq->queue->totals.redelivered += m->deliveries > 1;

@@ -81,6 +81,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/rejections.c src/broker/rejections.h \
 	src/broker/reply_log.c src/broker/reply_log.h \
 	src/broker/resident_walk.h \
+	src/broker/retry.c src/broker/retry.h \
 	src/broker/scan.c src/broker/scan.h \
 	src/broker/scan_window.c src/broker/scan_window.h \
 	src/broker/segments.h \

@@ -9,8 +9,8 @@
 
 /* A single loss is usually an ordinary restart, which must not slow the queue down. */
 #define SUSPECT_LOSSES    2
-#define FIRST_PERIOD_MS   UINT64_C(30000)
-#define PERIOD_RAISES_MAX 6 /* The longest isolation period is about 34 hours. */
+#define PERIOD_MAX_MS     (UINT64_C(34) * 3600 * 1000)
+#define PERIOD_RAISES_MAX 8
 #define ROUND_PERIODS     4
 /* The search for the least busy consumer examines at most this many ready consumers. */
 #define CANDIDATES_MAX    64
@@ -32,11 +32,13 @@ isolation_is_suspect(const struct message *m)
 }
 
 static uint64_t
-period_ms(const struct message *m)
+period_ms(const struct consumer *consumer, const struct message *m)
 {
     unsigned losses = m->delivery.shared_losses;
     uint64_t raises = losses > SUSPECT_LOSSES ? losses - SUSPECT_LOSSES : 0;
-    return FIRST_PERIOD_MS << 2 * min_u64(raises, PERIOD_RAISES_MAX);
+    return min_u64((uint64_t)consumer->policy->isolation_ms
+                       << 2 * min_u64(raises, PERIOD_RAISES_MAX),
+                   PERIOD_MAX_MS);
 }
 
 uint64_t
@@ -49,7 +51,8 @@ isolation_requeue_lost(struct broker *b, struct message *m, bool is_alone, uint8
 static bool
 can_isolate(const struct consumer *consumer)
 {
-    return isolation_applies_to(consumer) && !consumer->is_presettled;
+    return isolation_applies_to(consumer) && consumer->policy->isolation_ms > 0 &&
+           !consumer->is_presettled;
 }
 
 static struct consumer *
@@ -77,9 +80,9 @@ isolation_select(struct broker *b, struct consumer *first, const struct message 
     if (!can_isolate(first) || !isolation_is_suspect(m))
         return first;
     if (lq->isolation_round_ms == 0 ||
-        now_ms >= lq->isolation_round_ms + ROUND_PERIODS * period_ms(m))
+        now_ms >= lq->isolation_round_ms + ROUND_PERIODS * period_ms(first, m))
         lq->isolation_round_ms = now_ms;
-    uint64_t until_ms = lq->isolation_round_ms + period_ms(m);
+    uint64_t until_ms = lq->isolation_round_ms + period_ms(first, m);
     if (now_ms >= until_ms)
         return first;
     struct consumer *consumer = first->selective != NULL ? first : least_busy(first, m);
@@ -107,7 +110,7 @@ isolation_update(struct broker *b, struct consumer *consumer)
     else if (consumer->restriction == RESTRICTION_DRAINING &&
              consumer->session->unacked_count == 1)
         consumer_restrict(b, consumer, RESTRICTION_SOLO,
-                          b->clock.time_ms + period_ms(m));
+                          b->clock.time_ms + period_ms(consumer, m));
 }
 
 void
@@ -116,7 +119,7 @@ isolation_restore(struct broker *b, struct consumer *consumer)
     const struct message *m = suspect_of(consumer);
     if (m != NULL && can_isolate(consumer) && consumer->session->unacked_count == 1)
         consumer_restrict(b, consumer, RESTRICTION_SOLO,
-                          b->clock.time_ms + period_ms(m));
+                          b->clock.time_ms + period_ms(consumer, m));
 }
 
 void

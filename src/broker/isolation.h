@@ -27,9 +27,8 @@ struct broker;
 struct consumer;
 struct leader_queue;
 
-/* Returns true if the queue counts the deliveries that are lost with this consumer, and
- * uses the consumer to isolate suspects (to deliver messages that may crash consumers
- * one at a time). That is the case if the queue has max-deliveries, or the consumer's
+/* Returns true if the queue counts the deliveries that are lost with this consumer.
+ * That is the case if the queue has max-deliveries, or the consumer's
  * policy has always_counts_losses. Otherwise a lost delivery never dead-letters a message,
  * so isolation is unnecessary. */
 bool isolation_applies_to(const struct consumer *consumer);

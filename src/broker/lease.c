@@ -123,16 +123,17 @@ requeue_after_node_loss(struct broker *b, struct message *m)
 }
 
 uint64_t
-requeue_released(struct broker *b, struct message *m, uint64_t ready_ms)
+requeue_released(struct broker *b,
+                 struct message *m,
+                 enum return_cause cause,
+                 uint64_t ready_ms)
 {
-    bool is_retry =
-        m->state == MESSAGE_UNACKED && consumer_of(m->consumer)->policy->counts_retries;
     m->was_retried = true;
     struct record_return back = {
         .id = m->id,
         .ready_ms = ready_ms,
         .order = m->queue->next_order,
-        .cause = is_retry ? RETURN_RETRY : RETURN_RELEASED,
+        .cause = (uint8_t)cause,
     };
     return return_one(b, m, &back);
 }

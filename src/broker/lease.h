@@ -52,12 +52,14 @@ uint64_t requeue_interrupted(struct broker *b, struct message *m, uint8_t kind);
  * failed. The delivery stays in the delivery count that consumers see, but does not count towards
  * max-deliveries. */
 void requeue_after_node_loss(struct broker *b, struct message *m);
-/* Requeues a message that its consumer released, at the end of the ready queue. The
- * consumer's policy decides whether this counts towards max-retries. The message
+/* Requeues a message that its consumer released, at the end of the ready queue. The message
  * becomes ready at ready_ms, or after the queue's retry delay if ready_ms is 0. Returns
  * the batch that the reply must wait for. m may be freed. The caller must call
  * dispatch(). */
-uint64_t requeue_released(struct broker *b, struct message *m, uint64_t ready_ms);
+uint64_t requeue_released(struct broker *b,
+                          struct message *m,
+                          enum return_cause cause,
+                          uint64_t ready_ms);
 /* Requeues or dead-letters an unacked message whose delivery has failed. The message keeps its
  * position if its consumer's policy says so and the queue has no retry
  * delay. Otherwise it goes to the back of the queue. `kind`

@@ -15,6 +15,7 @@
 #include "broker/operate.h"
 #include "broker/outbox.h"
 #include "broker/quota.h"
+#include "broker/retry.h"
 #include "broker/session.h"
 #include "broker/subscriber.h"
 #include "broker/temporary.h"
@@ -23,7 +24,6 @@
 #include <string.h>
 
 /* Settings for automatically created queues, used if the node's defaults are 0. */
-#define AUTO_DELIVERIES        5
 #define AUTO_UNUSED_SECS       86400
 #define DURABLE_RETENTION_SECS (14 * 86400)
 #define DURABLE_UNUSED_SECS    (30 * 86400)
@@ -59,7 +59,7 @@ adjust_settings(struct slice name, uint16_t options, uint64_t *settings)
         settings[SETTING_ARCHIVE_DAYS] =
             max_u64(settings[SETTING_ARCHIVE_DAYS], DURABLE_RETENTION_SECS / 86400);
     } else {
-        set_unless_configured(settings, SETTING_MAX_DELIVERIES, AUTO_DELIVERIES);
+        retry_set_default_limit(settings);
     }
     if (name_is_reserved(name))
         settings[SETTING_DELETE_UNUSED_SECS] =

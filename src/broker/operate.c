@@ -19,6 +19,7 @@
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
 #include "broker/outbox.h"
+#include "broker/retry.h"
 #include "broker/session.h"
 #include "broker/task.h"
 #include "broker/topics.h"
@@ -366,6 +367,7 @@ broker_set_settings(struct broker *b,
             set->items[i].value != q->settings[SETTING_DEAD_LETTER_QUEUE])
             return ST_CONFLICT;
     }
+    retry_complete_settings(&record.settings, q->settings, false);
     batch_pin(b);
     *ret_batch = operate_apply(b, &record);
     for (uint32_t i = 0; i < set->count; i++)

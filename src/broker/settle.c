@@ -11,6 +11,7 @@
 #include "broker/isolation.h"
 #include "broker/lease.h"
 #include "broker/outbox.h"
+#include "broker/retry.h"
 #include "broker/session.h"
 #include "queue/message_history.h"
 
@@ -139,20 +140,6 @@ settle_message(struct broker *b,
     return batch_open_number(b);
 }
 
-/* Returns when a released message may be delivered again, or 0 if the queue's retry delay
- * applies. */
-static uint64_t
-release_time_ms(const struct broker *b,
-                const struct message *m,
-                const struct settle_fields *settle)
-{
-    if (settle->has_retry)
-        return b->clock.time_ms + settle->retry_ms;
-    return consumer_of(m->consumer)->policy->has_default_backoff
-               ? b->clock.time_ms + message_backoff_ms(m)
-               : 0;
-}
-
 /* Applies the requested outcome and returns the batch that the reply must wait for. */
 static uint64_t
 apply_outcome(struct broker *b, struct message *m, const struct settle_fields *settle)
@@ -161,12 +148,8 @@ apply_outcome(struct broker *b, struct message *m, const struct settle_fields *s
         return requeue_in_place(b, m);
     if (settle->outcome == OUTCOME_INTERRUPTED)
         return requeue_interrupted(b, m, MSG_HISTORY_RELEASED);
-    if (settle->outcome == OUTCOME_FAILED) {
-        m->was_retried = true;
-        return requeue_failed(b, m, RETURN_RETRY, MSG_HISTORY_RELEASED);
-    }
-    if (settle->outcome == OUTCOME_RELEASE)
-        return requeue_released(b, m, release_time_ms(b, m, settle));
+    if (settle->outcome == OUTCOME_FAILED || settle->outcome == OUTCOME_RELEASE)
+        return retry_message(b, m, settle);
     return settle_message(b, leader_queue_of(m->queue), m,
                           settle->outcome == OUTCOME_ACK);
 }

@@ -10,6 +10,7 @@
 #include "broker/internal.h"
 #include "broker/operate.h"
 #include "broker/quota.h"
+#include "broker/retry.h"
 #include "broker/task.h"
 #include "queue/record_check.h"
 
@@ -356,7 +357,7 @@ void
 subscription_defaults(uint64_t *settings)
 {
     settings[SETTING_LEASE_SECS] = 60;
-    settings[SETTING_MAX_DELIVERIES] = 5;
+    retry_set_default_limit(settings);
     settings[SETTING_DLQ_RETENTION_SECS] = 14 * DAY_MS / 1000;
     settings[SETTING_KEY_MODE] = KEY_MODE_ORDERED;
 }

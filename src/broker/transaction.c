@@ -122,6 +122,24 @@ check_settlements(struct commit *x)
     return code;
 }
 
+/* Marks the deliveries of a transaction that has failed with `code` if one of its targets is full or
+ * unavailable. The retries that follow then use up no attempts (broker/retry.c). */
+static void
+mark_awaiting_target(const struct commit *x, unsigned code)
+{
+    enum failure_kind kind = failure_kind(code);
+    if (x->r->reply.number == 0 ||
+        (kind != FAILURE_KIND_FULL && kind != FAILURE_KIND_SERVER))
+        return;
+    for (uint32_t i = 0; i < x->t->settlement_count; i++) {
+        const struct client *c = consumer_client(x, i);
+        struct message *m =
+            c == NULL ? NULL : settle_find_delivery(c, &x->t->settlements[i].settle);
+        if (m != NULL)
+            m->awaits_target = true;
+    }
+}
+
 /* --- Targets --- */
 
 /* Returns the parameters with which a link would attach to target i. */
@@ -459,6 +477,8 @@ transaction_handle(struct broker *b, struct client *c, struct request *r)
     batch_tie(b, code == 0 && x.is_sync);
     if (code == 0)
         apply(&x);
+    else
+        mark_awaiting_target(&x, code);
     if (code == 0 && may_overdraw(t))
         r->reply.number = publish_rate_wait_ms(b, x.tenant);
     uint64_t batch = batch_barrier(b);

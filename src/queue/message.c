@@ -90,6 +90,7 @@ count_delivery(const struct message *m,
     assert(m->state == MESSAGE_WAITING && "only a waiting message can be delivered");
     /* The count saturates, and several protocols report it plus 1 as a signed integer. */
     position->deliveries += position->deliveries < INT32_MAX - 1;
+    position->delivery.is_blocked = false;
     if (position->delivery.first_ms != 0)
         return;
     /* The log entry's timestamp (now_ms) can be slightly earlier than the time at which
@@ -153,6 +154,9 @@ message_extend(struct state *s, struct message *m, const struct record_lease *le
            (lease->lease >= m->delivery.lease || m->delivery.lease == UINT32_MAX) &&
            "the lease number is older than the message's last lease");
     struct message_position position = message_position(m);
+    /* The receipt handle shows that an uncounted lease has reached a client after all. */
+    if (m->state == MESSAGE_WAITING && m->delivery.is_blocked)
+        count_delivery(m, m->delivery.first_ms, &position);
     position.state = MESSAGE_LEASED;
     position.since = lease->until_ms;
     position.credential = lease->credential;

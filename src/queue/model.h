@@ -53,14 +53,16 @@ struct delivery_info {
     uint16_t retries;
     /* True if the message is leased, and an earlier message with the same ordered key has
      * failed during this lease. If the lease ends without a delete, the delivery does not
-     * count (queue/requeue.c). */
+     * count (queue/requeue.c). In a waiting message, true if its last lease was not counted
+     * because it seemed to have reached no client. */
     bool is_blocked;
     /* The number of deliveries that were lost with their consumer (broker/isolation.h), up to
      * UINT8_MAX. A loss is shared if the consumer had other messages too. Both counts restart
      * at 0 when a consumer returns the message, in a dead-letter queue and after a redrive. */
     uint8_t shared_losses;
     uint8_t solo_losses;
-    /* The number of deliveries that ended because a node shut down or failed. They do not
+    /* The number of deliveries that ended because a node shut down or failed, or because the
+     * target of a transaction was full or unavailable. They do not
      * count towards max-deliveries. The number restarts at 0 in a dead-letter queue and
      * after a redrive. */
     uint8_t node_losses;
@@ -134,6 +136,9 @@ struct message {
     bool is_unseen : 1;
     /* Leader only. True if a consumer has returned the message for a retry. */
     bool was_retried : 1;
+    /* Leader only. True if a transaction could not settle the current delivery because one of its
+     * targets was full or unavailable. */
+    bool awaits_target : 1;
     /* Leader only. True if the message was paged in for consumers and has been waiting
      * since then. */
     bool is_read_ahead : 1;

@@ -135,10 +135,10 @@ void message_return(struct state *s,
                     struct message *m,
                     const struct record_return *back,
                     struct requeue *how);
-/* Returns the delay before the next retry that a WebSocket consumer requests without a
- * time. It starts at retry-delay-secs, or at 1 second if that is 0, and doubles with each
+/* Returns the delay before a message's nth delayed retry, counted
+ * from 1. It starts at retry-delay-secs, or at 1 second if that is 0, and doubles with each
  * retry up to retry-delay-max-secs. */
-uint64_t message_backoff_ms(const struct message *m);
+uint64_t message_backoff_ms(const struct message *m, uint32_t nth);
 /* Applies the queue's dead-letter policy. The message becomes a dead letter in its own
  * queue, moves to the dead-letter queue, or is removed. With the reason DEAD_DAMAGED, it is
  * neither moved nor discarded by the policy, so that no consumer receives it. */

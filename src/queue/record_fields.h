@@ -259,9 +259,13 @@ enum return_cause {
     RETURN_SOLO_LOSS,
     /* The consumer was lost while it had other messages too, any of which may be the cause. */
     RETURN_SHARED_LOSS,
-    /* The node of an AMQP consumer shut down or failed. The next consumer sees a higher
+    /* The node of an AMQP consumer shut down or failed, or the target of a transaction was
+     * full or unavailable. The next consumer sees a higher
      * delivery count, but the delivery does not count towards max-deliveries. */
     RETURN_NODE_LOSS,
+    /* Like RETURN_RETRY, but the message is not dead-lettered, because all deliveries of its queue
+     * are failing. */
+    RETURN_OUTAGE,
     RETURN_CAUSES
 };
 

@@ -74,10 +74,10 @@ retry_delay_ms(const struct message *m)
 }
 
 uint64_t
-message_backoff_ms(const struct message *m)
+message_backoff_ms(const struct message *m, uint32_t nth)
 {
     uint64_t secs = m->queue->settings[SETTING_RETRY_DELAY_SECS];
-    return doubled_delay_ms(m->queue, secs > 0 ? secs : 1, m->delivery.retries + 1u);
+    return doubled_delay_ms(m->queue, secs > 0 ? secs : 1, nth);
 }
 
 static void
@@ -199,7 +199,8 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     bool must_subtract =
         !counts || (how->is_node_loss && m->delivery.node_losses == UINT8_MAX);
     /* The message's delivery count in this queue can be 0, because message_extend()
-     * reinstates a lease without counting a delivery. */
+     * reinstates a lease without counting a delivery, unless is_blocked is set here. */
+    position.delivery.is_blocked = how->is_unseen && m->state == MESSAGE_LEASED;
     if (must_subtract && message_own_deliveries(m) > 0)
         position.deliveries--;
     if (how->is_retry && position.delivery.retries < LIMIT_RETRIES)
@@ -222,9 +223,10 @@ message_return(struct state *s,
     how->dead_order = back->dead_order;
     how->kind = back->history_kind != 0 ? back->history_kind : MSG_HISTORY_RELEASED;
     how->is_unseen = back->cause == RETURN_UNSEEN;
-    how->is_retry = back->cause == RETURN_RETRY;
+    how->is_retry = back->cause == RETURN_RETRY || back->cause == RETURN_OUTAGE;
     how->is_node_loss = back->cause == RETURN_NODE_LOSS;
-    bool is_blameless = how->is_node_loss || back->cause == RETURN_INTERRUPTED;
+    bool is_blameless = how->is_node_loss || back->cause == RETURN_INTERRUPTED ||
+                        back->cause == RETURN_OUTAGE;
     how->blame = back->cause == RETURN_SOLO_LOSS     ? BLAME_SOLO_LOSS
                  : back->cause == RETURN_SHARED_LOSS ? BLAME_SHARED_LOSS
                  : is_blameless                      ? BLAME_NONE

@@ -215,9 +215,11 @@ static const struct setting_info table[SETTING_COUNT] = {
         "Whether a message is a duplicate of any message with the same deduplication "
         "id (queue), or only of one that also has the same message key (key)."},
     [SETTING_EXHAUST_ON] = {"exhaust-on", false, OF_QUEUES, IN_LEASES, GUARD_MANAGE,
-        EXHAUST_ON_FAILURE, EXHAUST_ON_DELIVERY, EXHAUST_ON_FAILURE, EXHAUST_ON_FAILURE,
+        EXHAUST_ON_FAILURE, EXHAUST_ON_AUTO, EXHAUST_ON_FAILURE, EXHAUST_ON_FAILURE,
         "Whether a message at max-deliveries leaves the queue when its last lease "
-        "ends (failure), or when it would next be delivered (delivery)."},
+        "ends (failure), or when it would next be delivered (delivery). auto is like "
+        "failure, but marks max-deliveries as a default, which follows max-retries and "
+        "is suspended during a short outage of the consumers."},
 };
 /* clang-format on */
 
@@ -288,7 +290,7 @@ static const char *const words[SETTING_COUNT][WORDS_MAX] = {
     [SETTING_CONTENT_DEDUP] = {"no", "yes"},
     [SETTING_KEY_MODE] = {"none", "ordered", "limit", "fair"},
     [SETTING_DISPATCH] = {"first-available", "round-robin"},
-    [SETTING_EXHAUST_ON] = {"failure", "delivery"},
+    [SETTING_EXHAUST_ON] = {"failure", "delivery", "auto"},
     [SETTING_DEDUP_SCOPE] = {"queue", "key"},
 };
 

@@ -105,6 +105,8 @@ enum exhaust_on {
     /* When the message would next be delivered, as in SQS. It waits in its queue until then, so
      * a slow consumer can still delete it. */
     EXHAUST_ON_DELIVERY,
+    /* Like EXHAUST_ON_FAILURE, but max-deliveries is only a default (broker/retry.h). */
+    EXHAUST_ON_AUTO,
 };
 
 /* The action for a message that is rejected or reaches max-deliveries. */

@@ -94,6 +94,18 @@ describe("failing handlers", { concurrency: true }, () => {
     assert.match(failing.text, /^3 deliveries have failed .* returned for a retry/);
   });
 
+  test("max-retries replaces only the default limit of a subscription", async () => {
+    const limit = async () => (await t.ask("queue show patient")).settings["max-deliveries"];
+    await t.json("topic create limits");
+    await t.json("subscription declare patient --topic limits max-retries=20");
+    assert.equal(await limit(), 20);
+    await t.json("subscription set patient max-retries=8");
+    assert.equal(await limit(), 8);
+    await t.json("subscription set patient max-deliveries=5");
+    assert.match((await t.json("subscription set patient max-retries=9")).note, /no effect/);
+    assert.equal(await limit(), 5);
+  });
+
   test("a single dead letter is described in the singular", async () => {
     await t.json("queue create single");
     const [first, second] = await t.publish("single", badJobs(2));

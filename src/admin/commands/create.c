@@ -12,6 +12,7 @@
 #include "auth/auth.h"
 #include "base/mem.h"
 #include "broker/operate.h"
+#include "broker/retry.h"
 #include "broker/topics.h"
 #include "node/members.h"
 #include "node/parts.h"
@@ -118,6 +119,7 @@ create(struct creation *c)
     if (c->kind == KIND_QUEUE)
         command_protect_limits(&c->settings,
                                spec->settings[SETTING_DELETE_UNUSED_SECS]);
+    retry_complete_settings(&c->settings, spec->settings, true);
     for (uint32_t i = 0; i < c->settings.count; i++)
         spec->settings[c->settings.items[i].id] = c->settings.items[i].value;
     if (c->kind == KIND_SUBSCRIPTION)

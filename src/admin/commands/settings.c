@@ -9,6 +9,7 @@
 #include "admin/commands/table.h"
 #include "base/plural.h"
 #include "broker/metadata.h"
+#include "broker/retry.h"
 #include "broker/topics.h"
 #include "rpc/error.h"
 
@@ -283,6 +284,11 @@ describe(struct command *command,
         put_note(&notes, q, live.tasks, id, set->items[i].value);
     }
     json_object_end(&w);
+    if (has_setting(set, SETTING_MAX_RETRIES) &&
+        !has_setting(set, SETTING_MAX_DELIVERIES) &&
+        q->settings[SETTING_MAX_DELIVERIES] > 0)
+        bytes_put_text(&notes,
+                       "\nmax-retries has no effect until you set max-deliveries=0");
     if (notes.size > 0)
         json_put_text(&w, "note", slice_of(notes.data + 1, notes.size - 1));
     json_object_end(&w);
@@ -362,6 +368,8 @@ read_settings(struct command *command, struct record_settings_set *ret_set)
     }
     if (command_kind_of(command, q) == KIND_QUEUE)
         command_protect_limits(ret_set, q->settings[SETTING_DELETE_UNUSED_SECS]);
+    retry_complete_settings(ret_set, q->settings,
+                            false); /* The reply lists these changes too. */
     return q;
 }
 

@@ -2,7 +2,10 @@
 #include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 
+#include "broker/api.h"
 #include "broker/internal.h"
+#include "broker/topics.h"
+#include "rpc/transaction.h"
 
 #define WORKER 5
 
@@ -239,6 +242,184 @@ START_TEST(a_blocked_message_uses_its_attempt_when_it_fails_itself)
 }
 END_TEST
 
+static void
+attach(uint16_t options)
+{
+    struct request *r = world_request(RPC_LOGIN, WORKER);
+    r->login->role = ROLE_SUBSCRIBER;
+    r->login->link =
+        (struct link_fields){4, "demo", .key = KEY_ANONYMOUS, .options = options};
+    world_send(&w, r);
+    r = world_request(RPC_CAPACITY, WORKER);
+    r->credit.limit = 1000;
+    world_send(&w, r);
+    commit();
+}
+
+static void
+crash(void)
+{
+    struct signal *signal = world_signal(RPC_CLOSED, WORKER);
+    signal->frames_sent = 1000;
+    broker_handle(w.b, &signal->rpc);
+    commit();
+}
+
+/* Gives the queue the delivery limit of a new subscription. */
+static void
+use_default_limit(void)
+{
+    uint64_t settings[SETTING_COUNT];
+    settings_defaults(TIER_STANDARD, 0, settings);
+    subscription_defaults(settings);
+    set_setting(&w, SETTING_MAX_DELIVERIES, settings[SETTING_MAX_DELIVERIES]);
+    set_setting(&w, SETTING_EXHAUST_ON, settings[SETTING_EXHAUST_ON]);
+}
+
+/* Fails every delivery of the messages for secs seconds. Returns the number of dead letters. */
+static uint64_t
+fail_for(const struct uuid *ids, int count, enum outcome outcome, int secs)
+{
+    for (; secs > 0; secs--) {
+        for (int i = 0; i < count; i++)
+            while (message(&ids[i])->state == MESSAGE_UNACKED)
+                nack(&ids[i], outcome);
+        world_tick(&w, 1000);
+        commit();
+    }
+    return world_queue(&w)->counts.dead;
+}
+
+START_TEST(max_retries_beats_only_a_default_max_deliveries)
+{
+    use_default_limit();
+    if (_i == 1)
+        set_setting(&w, SETTING_MAX_DELIVERIES, 5);
+    set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 1);
+    set_setting(&w, SETTING_MAX_RETRIES, 2);
+    commit();
+    world_fail_over(&w);
+    set_setting(&w, SETTING_MAX_RETRIES, 20);
+    struct uuid id = deliver_one();
+    ck_assert_uint_eq(fail_for(&id, 1, OUTCOME_RELEASE, 25), 1);
+    ck_assert_uint_eq(message(&id)->deliveries, _i == 1 ? 5 : 20);
+}
+END_TEST
+
+START_TEST(a_plain_link_backs_off_after_one_immediate_retry)
+{
+    struct uuid id = send_text(&w, "job", 0);
+    attach(LINK_STANDARD_OUTCOMES);
+    nack(&id, OUTCOME_FAILED);
+    for (uint64_t ms = 1000; ms <= 4000; ms *= 2) {
+        nack(&id, OUTCOME_FAILED);
+        world_tick(&w, ms - 1);
+        ck_assert_int_eq(message(&id)->state, MESSAGE_WAITING);
+        world_tick(&w, 1);
+    }
+}
+END_TEST
+
+START_TEST(a_short_outage_suspends_only_a_default_limit)
+{
+    struct uuid ids[4];
+    enum outcome outcome = _i % 2 == 0 ? OUTCOME_RELEASE : OUTCOME_FAILED;
+    use_default_limit();
+    if (_i >= 2)
+        set_setting(&w, _i == 2 ? SETTING_MAX_DELIVERIES : SETTING_MAX_RETRIES, 5);
+    for (int i = 0; i < 4; i++)
+        ids[i] = send_text(&w, "job", 0);
+    if (outcome == OUTCOME_FAILED)
+        attach(LINK_STANDARD_OUTCOMES);
+    else
+        subscribe(&w, WORKER);
+    ck_assert_uint_eq(fail_for(ids, 4, outcome, 300), _i >= 2 ? 4 : 0);
+    ck_assert_uint_eq(fail_for(ids, 4, outcome, 300), 4);
+}
+END_TEST
+
+START_TEST(a_restricted_link_is_never_isolated)
+{
+    set_setting(&w, SETTING_MAX_DELIVERIES, 5);
+    send_many(&w, API_ENTRIES);
+    for (int i = 0; i < 5; i++) {
+        attach(0);
+        ck_assert_uint_eq(world_queue(&w)->counts.in_flight, API_ENTRIES);
+        crash();
+    }
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, 1);
+}
+END_TEST
+
+START_TEST(a_plain_link_that_collects_a_batch_waits_only_briefly)
+{
+    send_many(&w, API_ENTRIES);
+    for (int i = 0; i < 2; i++) {
+        attach(LINK_STANDARD_OUTCOMES);
+        crash();
+    }
+    attach(LINK_STANDARD_OUTCOMES);
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 1);
+    world_tick(&w, 2000);
+    commit();
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, API_ENTRIES);
+}
+END_TEST
+
+START_TEST(a_reinstated_lease_counts_as_one_delivery)
+{
+    struct uuid id = send_text(&w, "job", 0);
+    receive(&w);
+    world_tick(&w, 10000);
+    struct api_receipt_handle handle = receive(&w);
+    for (int i = 0; i < 4; i++) {
+        if (i % 2 == 0) {
+            struct api_request *release = demo_request(API_EXTEND, 1, 1);
+            release->handles[0] = handle;
+            api_release_leases(w.b, release);
+        }
+        world_tick(&w, 10000);
+        commit();
+        world_fail_over(&w);
+        ck_assert_uint_eq(
+            settle_by_handle(&w, API_EXTEND, &handle, 10, API_ACCEPTS_OVERDUE), 0);
+        ck_assert_uint_eq(message(&id)->deliveries, 2);
+    }
+}
+END_TEST
+
+/* Sends a transaction that acks the message and publishes to the queue "demo". */
+static void
+ack_and_publish(const struct uuid *id)
+{
+    struct transaction *t = transaction_new();
+    struct transaction_target target = {.name_size = 4, .name = "demo"};
+    struct publish_fields publish = {.fields = message_fields_default()};
+    struct publish_parts parts = {.body = slice_from_text("result")};
+    struct settle_fields ack = {.id = *id, .has_id = true, .outcome = OUTCOME_ACK};
+    ck_assert(publish_set_parts(&publish, &parts));
+    ck_assert_uint_eq(transaction_add_send(t, &target, &publish), 0);
+    ck_assert_uint_eq(transaction_add_settlement(t, 0, &ack), 0);
+    t->credential.key = KEY_ANONYMOUS;
+    world_send(&w, transaction_request_new(t, WORKER, slice_of(NULL, 0)));
+    commit();
+}
+
+START_TEST(a_full_target_uses_up_no_attempts)
+{
+    set_setting(&w, _i == 0 ? SETTING_MAX_RETRIES : SETTING_MAX_DELIVERIES, 2);
+    set_setting(&w, SETTING_MAX_MESSAGES, 1);
+    struct uuid id = send_text(&w, "job", 0);
+    attach(LINK_STANDARD_OUTCOMES);
+    for (int i = 0; i < 8; i++) {
+        ack_and_publish(&id);
+        retry_after(&id, i < 5 ? 1u << i : 30);
+    }
+    ck_assert_uint_eq(fail_for(&id, 1, OUTCOME_FAILED, 1), 1);
+    ck_assert_uint_eq(message(&id)->deliveries, 10);
+}
+END_TEST
+
 Suite *
 suite_retry(void)
 {
@@ -255,6 +436,13 @@ suite_retry(void)
     tcase_add_loop_test(tc, blocked_messages_keep_their_attempts_in_any_order_of_return,
                         0, 4);
     tcase_add_test(tc, a_blocked_message_uses_its_attempt_when_it_fails_itself);
+    tcase_add_loop_test(tc, max_retries_beats_only_a_default_max_deliveries, 0, 2);
+    tcase_add_test(tc, a_plain_link_backs_off_after_one_immediate_retry);
+    tcase_add_loop_test(tc, a_short_outage_suspends_only_a_default_limit, 0, 4);
+    tcase_add_test(tc, a_restricted_link_is_never_isolated);
+    tcase_add_test(tc, a_plain_link_that_collects_a_batch_waits_only_briefly);
+    tcase_add_test(tc, a_reinstated_lease_counts_as_one_delivery);
+    tcase_add_loop_test(tc, a_full_target_uses_up_no_attempts, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }
