@@ -343,7 +343,6 @@ groups:
           description: holdfastctl notifications shows the reason and the task's progress.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-task-has-ended-or-failed
 
-      # Adjust `for` to the time that your largest queue needs to move.
       - alert: HoldfastMoveOrRestoreStalled
         expr: sum(holdfast_problems{kind=~"move-stalled|import-stalled"}) > 0
         for: 1m

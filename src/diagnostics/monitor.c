@@ -207,10 +207,12 @@ scan_queue(struct monitor *v,
     enum fence_phase move_phase = sq->sample.move_phase;
     uint64_t import_bytes = sq->sample.import_bytes;
     sample_read_queue(&sq->sample, s, b, q, now_ms);
-    if (sq->sample.move_phase != move_phase || sq->sample.import_bytes != import_bytes)
+    if (sq->has_move_advanced || sq->sample.move_phase != move_phase ||
+        sq->sample.import_bytes != import_bytes)
         sq->sample.advanced_ms = now_ms;
     else if (may_await_other_imports(q))
         sq->sample.advanced_ms = max_u64(sq->sample.advanced_ms, v->imports_ms[0]);
+    sq->has_move_advanced = false;
     if (!uuid_is_zero(&sq->sample.import_task))
         v->imports_ms[1] = max_u64(v->imports_ms[1], sq->sample.advanced_ms);
     if (broker_is_leading(b)) {
@@ -250,6 +252,15 @@ monitor_queues(struct monitor *v,
         v->since_ms = now_ms;
     v->at_ms = now_ms;
     cache_clear(&v->cache);
+}
+
+void
+monitor_move_advanced(struct monitor *v, const struct queue *q)
+{
+    struct monitored_queue *sq =
+        monitored(tree_find(&v->queues, &q->number, by_number_cb));
+    if (sq != NULL)
+        sq->has_move_advanced = true;
 }
 
 const struct monitored_queue *

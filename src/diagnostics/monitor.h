@@ -22,6 +22,8 @@ struct monitored_queue {
     struct queue_sample sample;
     struct rates rates;
     struct problems problems;
+    bool
+        has_move_advanced; /* True if monitor_move_advanced() was called since the last scan. */
     uint64_t delivered; /* The queue's delivery total at the last scan. */
     /* The number of the last consumer session that was checked for being slow. The next
      * scan continues after it. */
@@ -68,6 +70,9 @@ void monitor_queues(struct monitor *v,
                     const struct state *s,
                     const struct broker *b,
                     uint64_t now_ms);
+
+/* Records that the command that moves q to another cluster is making progress. */
+void monitor_move_advanced(struct monitor *v, const struct queue *q);
 
 /* Returns the monitor's entry for q, or NULL if q was created after the last scan. */
 const struct monitored_queue *monitor_find(const struct monitor *v,

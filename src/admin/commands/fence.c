@@ -310,6 +310,9 @@ run(struct command *command, struct fence_group *group)
         fence_members(s, &q->fence.move, group);
     else if (q != NULL && is_plan && !plan(command, q, group))
         return;
+    /* Only the command that runs a move names it, and that command does so while it advances. */
+    for (uint32_t i = 0; command->arg_count == 4 && i < group->count; i++)
+        monitor_move_advanced(&command->node->diagnostics.monitor, group->members[i]);
     reply(command, q, group, is_plan);
 }
 

@@ -150,3 +150,10 @@ ctl_end(const struct options *o, bool is_stream, enum ctl_exit code)
     o->state->has_document = true;
     bytes_fini(&out);
 }
+
+void
+ctl_advanced(const struct options *o)
+{
+    if (o->state->advanced_cb != NULL)
+        o->state->advanced_cb(o->state->advanced_ctx);
+}

@@ -49,7 +49,13 @@ struct ctl_state {
                                 int argc,
                                 const char *const *argv,
                                 struct control_reply *ret_reply);
+    /* If it is set, a backup or import calls this function whenever it has advanced. */
+    void (*advanced_cb)(void *ctx);
+    void *advanced_ctx;
 };
+
+/* Calls the advanced_cb of the state, if it has one. */
+void ctl_advanced(const struct options *o);
 
 /* Writes text with its control characters escaped, except for line ends and tabs. */
 void ctl_write(FILE *file, struct slice text);

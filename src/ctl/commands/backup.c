@@ -121,6 +121,7 @@ read_reply(struct download *d)
         if (is_reply)
             return CTL_DONE;
         ctl_progress_update(&d->progress, 0, 0);
+        ctl_advanced(d->o);
     }
 }
 
@@ -178,6 +179,7 @@ receive(struct download *d)
             return code;
         left -= part;
         ctl_progress_update(&d->progress, total - left, total);
+        ctl_advanced(d->o);
     }
     return CTL_DONE;
 }

@@ -233,6 +233,7 @@ send_frames(struct sender *s)
         ctl_progress_update(&s->progress, s->result->messages, s->total);
         if (s->result->size_bytes > s->window_offset) {
             progress_ms = now_monotonic_ms();
+            ctl_advanced(s->o);
             continue;
         }
         uint64_t stalled_ms = now_monotonic_ms() - progress_ms;

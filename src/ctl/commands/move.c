@@ -35,6 +35,7 @@
 #define POLL_MS            50
 #define RETRY_MS           500
 #define OUTAGE_MS          60000 /* The move stops if a cluster is unavailable for this long. */
+#define REPORT_MS          30000 /* The interval of report_progress_cb(). */
 #define DEFAULT_DRAIN_SECS 10
 #define ID_BYTES           (UUID_TEXT_SIZE + 1)
 /* The id of a move and the ids of its import tasks start with this many equal characters,
@@ -81,6 +82,7 @@ struct move {
     char id[ID_BYTES];
     char target_id[ID_BYTES];
     char file[PATH_MAX];
+    uint64_t report_due_ms;
 };
 
 /* --- Requests --- */
@@ -458,6 +460,25 @@ check_links(struct move *m, const struct member *member)
     return code;
 }
 
+/* Tells the source cluster that the copy is advancing, so that it does not report the problem
+ * move-stalled. The copy continues if this request fails. */
+static void
+report_progress_cb(void *ctx)
+{
+    struct move *m = ctx;
+    if (now_monotonic_ms() < m->report_due_ms)
+        return;
+    struct ctl_state state = {
+        .command = m->o->state->command, .is_silenced = true, .https = m->source.https};
+    struct options o = m->source.options;
+    struct control_reply reply = {.exit = CTL_DONE};
+    const char *argv[] = {"queue", "fence", m->name, "status", m->id, m->target_id};
+    o.state = &state;
+    (void)!control_request(&o, sizeof argv / sizeof argv[0], argv, &reply);
+    control_reply_fini(&reply);
+    m->report_due_ms = now_monotonic_ms() + REPORT_MS;
+}
+
 /* Copies the moving queues and topics to the target cluster, where clients cannot use them
  * yet, and checks each queue's message count and links. The import itself verifies the
  * checksum of each message. */
@@ -650,7 +671,10 @@ complete(struct move *m, uint64_t *ret_messages)
     if (code == CTL_DONE) {
         ctl_note(m->o, "the source is closed; copying %llu messages",
                  (unsigned long long)total_messages(&m->status));
+        m->o->state->advanced_cb = report_progress_cb;
+        m->o->state->advanced_ctx = m;
         code = copy(m);
+        m->o->state->advanced_cb = NULL;
     }
     /* Copy only the phase of this reply to m->status, because open_target() still
      * needs the import results in m->status. */

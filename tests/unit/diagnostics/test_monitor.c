@@ -185,6 +185,12 @@ START_TEST(a_move_that_stays_in_one_phase_is_reported)
     set_phase(FENCE_DRAINING);
     pass(4 * MINUTE_MS);
     set_phase(FENCE_CLOSED);
+    for (int i = 0; i < 2; i++) { /* The copy is slow but advances. */
+        pass(4 * MINUTE_MS);
+        monitor_move_advanced(&monitor,
+                              state_queue_by_name(w.state, slice_from_text("demo")));
+        pass(0);
+    }
     pass(4 * MINUTE_MS);
     report_problems(new_report(), NULL, NULL);
     expect("'problem_count':0");
