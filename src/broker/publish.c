@@ -332,9 +332,10 @@ publish_dispatch(struct broker *b, struct leader_queue *lq)
 
 /* Returns the result of a publish that repeats the stored message `id`. */
 static struct publish_result
-duplicate_of(struct broker *b, const struct uuid *id)
+duplicate_of(struct broker *b, const struct uuid *id, bool is_retry)
 {
-    return (struct publish_result){.id = *id, .required_batch = batch_barrier(b)};
+    return (struct publish_result){
+        .is_duplicate = !is_retry, .id = *id, .required_batch = batch_barrier(b)};
 }
 
 static struct publish_result
@@ -351,7 +352,7 @@ store(struct broker *b, struct client *c, struct publish_fields *publish)
 {
     const struct dedup *first = publish_find_original(b, c->lq->queue, publish);
     if (first != NULL)
-        return duplicate_of(b, &first->id);
+        return duplicate_of(b, &first->id, false);
     struct publish_result result = {.is_stored = true};
     result.id = publish_message(b, c->lq, c->tenant, publish, &result.required_batch);
     return result;
@@ -363,6 +364,8 @@ reply_and_dispatch(struct broker *b,
                    struct request *r,
                    struct publish_result result)
 {
+    if (result.is_duplicate)
+        r->reply.number = 1;
     if (result.code != 0)
         reply_refuse(b, c, r, result.code, result.required_batch);
     else
@@ -405,7 +408,7 @@ admit_sequence(struct broker *b,
     enum producer_outcome outcome =
         producer_outcome(c->producer, publish->producer.seq, &id);
     if (outcome == PRODUCER_STORED) {
-        *ret_result = duplicate_of(b, &id);
+        *ret_result = duplicate_of(b, &id, true);
         return false;
     }
     if (outcome == PRODUCER_NEW ||

@@ -76,6 +76,8 @@ struct publish_result {
     unsigned code; /* 0 or an error code. */
     bool
         is_stored; /* True if the message is new, so that it needs publish_dispatch(). */
+    /* True if the deduplication id was known. A producer's retry of a stored publish does not count. */
+    bool is_duplicate;
     struct uuid
         id; /* The message id, or that of the original message for a duplicate. */
     uint64_t required_batch; /* The batch that the reply must wait for. */

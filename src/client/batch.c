@@ -7,6 +7,8 @@
 
 #include <assert.h>
 
+#define CONFIRM_DUPLICATE 1
+
 static_assert(HOLDFAST_ID_SIZE > UUID_TEXT_SIZE, "an id and its NUL must fit");
 
 void
@@ -57,7 +59,9 @@ client_batch_read_confirm(struct reader *r,
                           struct holdfast_error *ret_error)
 {
     ret_error->code = read_u16(r);
-    if (ret_error->code == 0) {
+    ret_result->is_duplicate = ret_error->code == CONFIRM_DUPLICATE;
+    if (ret_error->code == 0 || ret_result->is_duplicate) {
+        ret_error->code = 0;
         read_id(r, ret_result->id);
         return !r->bad;
     }

@@ -250,6 +250,9 @@ struct holdfast_publish_result {
     char id[HOLDFAST_ID_SIZE];
     /* In copy mode, the number of recipients. The id is then empty. */
     uint32_t subscribers;
+    /* True if nothing was stored because of the deduplication id. `id` is then that of the
+     * first message, which may have been deleted. */
+    bool is_duplicate;
 };
 
 /* The outcome of one message of holdfast_publish_many(). */

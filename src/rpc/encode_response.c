@@ -181,8 +181,12 @@ code_batch_results(struct codec *c, struct client_batch *batch)
 {
     for (uint32_t i = 0; i < batch->count; i++) {
         struct client_batch_entry *entry = &batch->entries[i];
-        if (CODE_UP_TO(c, entry->code, FAILURE_END - 1) == 0 &&
-            batch->publishes != NULL)
+        uint64_t code =
+            code_number(c, entry->is_duplicate ? CLIENT_BATCH_DUPLICATE : entry->code,
+                        FAILURE_END - 1);
+        entry->is_duplicate = code == CLIENT_BATCH_DUPLICATE;
+        entry->code = entry->is_duplicate ? 0 : (uint16_t)code;
+        if (entry->code == 0 && batch->publishes != NULL)
             CODE_ID(c, entry->id);
         else if (failure_is_late_delay(entry->code))
             code_late_delay(c, &entry->late);
@@ -195,7 +199,7 @@ code_reply(struct codec *c, struct request *request)
     struct reply *r = &request->reply;
     enum rpc_kind kind = request->rpc.kind;
     enum reply_form form = FORM_COMPLETE;
-    if (r->code == 0 && r->shape == REPLY_ID && kind != RPC_LOGIN)
+    if (r->code == 0 && r->shape == REPLY_ID && r->number == 0 && kind != RPC_LOGIN)
         form = kind == RPC_SETTLE ? FORM_SETTLED : FORM_ID;
     if (CODE_UP_TO(c, form, kind == RPC_SETTLE ? FORM_SETTLED : FORM_ID) !=
         FORM_COMPLETE) {

@@ -501,6 +501,7 @@ struct reply {
     };
     /* The meaning depends on the reply:
      *
+     * - REPLY_ID: 1 if a publish was dropped because of its deduplication id, and otherwise 0.
      * - REPLY_SUBSCRIBERS: the number of consumers.
      * - A successful publish with may_overdraw: see request_rate_wait_ms().
      * - The login of an AMQP link: the queue's max-message-bytes.

@@ -33,6 +33,7 @@ export function decodeBatch(batch) {
 
   function confirm() {
     const code = number(2);
+    if (code === 1) return { ...reply(0), id: id(), duplicate: true };
     return code ? { ...reply(code), reason: String(take(number(2))) } : { ...reply(code), id: id() };
   }
 

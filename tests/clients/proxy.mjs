@@ -108,6 +108,10 @@ class ProxiedConnection {
     this.#awaitingReply.push({ kind, count: entries.length });
     this.unanswered += entries.length;
     if (seen.size >= trap[kind]) this.caught ??= kind;
+    if (this.proxy.delayed && (kind === this.proxy.delayed || this.#held.length > 0)) {
+      this.#held.push(bytes);
+      return false;
+    }
     if (!this.caught) return true;
     const mayPass = this.#mayStillPass > 0;
     this.#mayStillPass -= entries.length;
@@ -136,6 +140,7 @@ export class Proxy {
   connections = [];
   distinct = {}; // Maps each kind of request to the set of distinct requests seen.
   trap = {}; // Maps a kind of request to the number of distinct requests that triggers the trap.
+  delayed; // If this is set, a connection buffers its requests from the first one of this kind on.
   isDown = false;
   via; // If this is set, all ports lead to this node. A node of another cluster also has that cluster's `ca`.
   onlyHost; // If this is set, the addresses of other hosts refuse connections.

@@ -83,6 +83,11 @@ export class ScenarioRun {
     this.#accessKey = `${this.queueName}:${secret}`;
   }
 
+  delay(kind) {
+    this.proxy.delayed = kind;
+    if (!kind) for (const connection of this.proxy.connections) connection.release();
+  }
+
   openGate() {
     writeFileSync(join(this.dir, "gate"), "");
   }

@@ -44,6 +44,7 @@ async function takeBatch(client, kind, readEntry) {
 /** Returns { id } or { code, reason } for each publish of the client's next confirmed batch. */
 export const confirms = (client) => takeBatch(client, 2, (read) => {
   const code = read.integer(2);
+  if (code === 1) return { id: read.id(), duplicate: true };
   return code === 0 ? { id: read.id() } : { code, reason: String(read.bytes(read.integer(2))) };
 });
 

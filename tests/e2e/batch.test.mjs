@@ -65,7 +65,7 @@ test("each publish has its own result, and a JSON reply keeps its place between 
   assert.equal(publisher.frames[1].code, 210);
   const results = await batch.confirms(publisher);
   assert.deepEqual(codesOf(results), [0, 212, 605, 0, 0, 218, 0, 210]);
-  assert.equal(results[4].id, results[0].id);
+  assert.deepEqual([results[0].duplicate, results[4]], [undefined, { id: results[0].id, duplicate: true }]);
   assert.equal(results[7].reason, publisher.frames[0].reason);
 });
 

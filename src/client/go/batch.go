@@ -46,6 +46,7 @@ const (
 	maxEntryBytes    = 6 << 20 // The server closes the connection at a slightly longer message.
 	maxLabelBytes    = 1024    // This exceeds the server's limit for every label.
 	entryHeaderBytes = 6       // the flags and the size of the body
+	confirmDuplicate = 1       // the code of a confirm for which nothing was stored
 	idBytes          = 16
 )
 
@@ -193,15 +194,17 @@ func (r *batchReader) delivery() *frame {
 
 // An outcome is the reply to one entry of a batch.
 type outcome struct {
-	id  string // the message id of a confirmed publish
-	err *Error
+	id          string // the message id of a confirmed publish
+	isDuplicate bool
+	err         *Error
 }
 
 func (r *batchReader) confirm() outcome {
-	if code := r.number(2); code != 0 {
+	code := r.number(2)
+	if code > confirmDuplicate {
 		return outcome{err: &Error{Code: int(code), Reason: string(r.bytes(r.number(2)))}}
 	}
-	return outcome{id: r.id()}
+	return outcome{id: r.id(), isDuplicate: code == confirmDuplicate}
 }
 
 func (r *batchReader) ackResult() outcome {

@@ -23,9 +23,9 @@ type call struct {
 //
 // A consumer has Concurrency slots. A call occupies one slot until the handler has returned and its messages are
 // settled. That also applies after the call was cancelled, because a goroutine cannot be interrupted. The consumer's
-// capacity, which is the server's limit of in-flight messages, covers only the unsettled messages and the free slots,
-// so the consumer never holds a message that it cannot start. A handler for single messages is a batch handler with
-// size 1.
+// capacity, which is the server's limit of in-flight messages, covers only the unsettled messages and the free slots.
+// The rest of a partial batch can be in transit when that batch starts. Those messages wait for the next call, because
+// later ones could overtake them if they were returned. A handler for single messages is a batch handler with size 1.
 type consumer struct {
 	config     *config
 	queue      target
@@ -44,6 +44,7 @@ type consumer struct {
 	unsettled  int         // the number of unsettled messages in all calls
 	waiting    []*delivery // the deliveries of the next batch
 	batchTimer *time.Timer
+	isBatchDue bool // the batch timer has fired, and waiting is not empty
 	graceTimer *time.Timer
 	isStopping bool
 	isDrained  bool
@@ -118,21 +119,48 @@ func (c *consumer) capacity() int {
 
 func (c *consumer) onDelivery(d *delivery) {
 	c.waiting = append(c.waiting, d)
-	c.isOverrun = len(c.calls) == c.options.Concurrency
-	switch {
-	case c.isStopping || c.isOverrun:
-		c.returnWaiting()
-	case len(c.waiting) == c.options.MaxSize:
+	c.dispatch()
+}
+
+// dispatch starts the calls that are due, and returns the messages that may not wait.
+func (c *consumer) dispatch() {
+	for !c.isStopping && len(c.calls) < c.options.Concurrency && (c.isBatchDue || len(c.waiting) >= c.options.MaxSize) {
 		c.startCall()
-	case c.batchTimer == nil:
+	}
+	if len(c.waiting) == 0 {
+		return
+	}
+	c.isOverrun = c.isOverrun || (len(c.calls) == c.options.Concurrency && len(c.waiting) > c.unusedRoom())
+	if c.isStopping || c.isOverrun {
+		c.returnWaiting()
+	} else if c.batchTimer == nil {
 		var timer *time.Timer
 		timer = c.session.after(c.options.MaxWait, func() {
 			if c.batchTimer == timer {
-				c.startCall()
+				c.isBatchDue = true
+				c.dispatch()
 			}
 		})
 		c.batchTimer = timer
 	}
+}
+
+// dispatchSoon defers dispatch, because the session may be about to revoke the waiting messages too.
+func (c *consumer) dispatchSoon() {
+	if len(c.waiting) > 0 {
+		c.session.after(0, c.dispatch)
+	}
+}
+
+// unusedRoom returns how many messages the running calls lack to be full. A cancelled call may be hung and does not
+// count.
+func (c *consumer) unusedRoom() (room int) {
+	for call := range c.calls {
+		if call.ctx.Err() == nil {
+			room += c.options.MaxSize - len(call.deliveries)
+		}
+	}
+	return room
 }
 
 // onRevocation handles a message that the server has taken back. The handler is cancelled only if it has no other
@@ -140,34 +168,37 @@ func (c *consumer) onDelivery(d *delivery) {
 func (c *consumer) onRevocation(d *delivery, err *Error) {
 	if d.call == nil {
 		c.waiting = slices.DeleteFunc(c.waiting, func(other *delivery) bool { return other == d })
+		c.takeWaiting(0) // This stops the batch timer if no message is left.
 		return
 	}
 	if d.call.unsettled == 1 {
 		d.call.cancel(err)
+		c.dispatchSoon()
 	}
 	c.detach(d)
 }
 
-func (c *consumer) takeWaiting() (deliveries []*delivery) {
+func (c *consumer) takeWaiting(count int) (deliveries []*delivery) {
+	if count < len(c.waiting) {
+		deliveries, c.waiting = c.waiting[:count:count], c.waiting[count:]
+		return deliveries
+	}
 	if c.batchTimer != nil {
 		c.batchTimer.Stop()
 	}
-	deliveries, c.waiting, c.batchTimer = c.waiting, nil, nil
+	deliveries, c.waiting, c.batchTimer, c.isBatchDue = c.waiting, nil, nil, false
 	return deliveries
 }
 
 func (c *consumer) returnWaiting() {
-	for _, d := range c.takeWaiting() {
+	for _, d := range c.takeWaiting(len(c.waiting)) {
 		c.session.settle(d, unseen)
 	}
 	c.session.update()
 }
 
 func (c *consumer) startCall() {
-	deliveries := c.takeWaiting()
-	if len(deliveries) == 0 {
-		return
-	}
+	deliveries := c.takeWaiting(c.options.MaxSize)
 	call := &call{deliveries: deliveries, unsettled: len(deliveries), stopWatching: func() bool { return false }}
 	call.ctx, call.cancel = context.WithCancelCause(c.handlerCtx)
 	if c.options.Timeout > 0 {
@@ -271,6 +302,7 @@ func (c *consumer) checkTimeout(call *call) {
 	call.hasTimedOut = true
 	c.config.log().Error("holdfast: the handler timed out", append(c.describe(call), "timeout", c.options.Timeout)...)
 	c.settleAll(call, retry("Timeout: "+c.timeoutErr.Reason))
+	c.dispatchSoon()
 }
 
 // abandonCalls cancels all calls, requeues their messages and stops waiting for them.
@@ -333,6 +365,7 @@ func (c *consumer) releaseIfFinished(call *call) {
 	call.cancel(nil)
 	delete(c.calls, call)
 	c.isOverrun = false
+	c.dispatchSoon()
 	c.session.update()
 	c.closeIfDrained()
 }

@@ -37,6 +37,7 @@ type PublishOptions struct {
 	// Priority is from 1 (first) to 16. The default is 8.
 	Priority int
 	// Another publish with this DedupID within the queue's dedup-window-secs stores nothing and returns the first id.
+	// [Destination.PublishAsync] and [Destination.PublishMany] report that in [Result.IsDuplicate].
 	DedupID string
 	// Kind is a label such as "article", and Subject is a path such as "news/sport". Subscriptions can filter on them.
 	Kind, Subject string
@@ -54,6 +55,8 @@ type Outgoing struct {
 type Result struct {
 	ID  string
 	Err error
+	// IsDuplicate means that nothing was stored because of the deduplication id. ID is then that of the first message.
+	IsDuplicate bool
 }
 
 // A Destination is the part of a [Queue] or [Topic] that publishes. Messages are stored once and in call order.

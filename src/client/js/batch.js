@@ -11,6 +11,7 @@ const HEADER_BYTES = 3;
 const ID_BYTES = 16;
 const MAX_ENTRY_BYTES = 6 * 1024 * 1024; // The server closes the connection at a slightly longer message.
 const MAX_LABEL_CHARACTERS = 1024; // This exceeds the server's limit for every label.
+const CONFIRM_DUPLICATE = 1;
 const TYPE_TEXT = 1;
 const FLAG_BINARY = 0x1;
 const FLAG_SEQUENCE = 0x2;
@@ -148,7 +149,8 @@ function readDelivery(reader) {
 const ENTRY_READERS = {
   [Kind.CONFIRMS](reader) {
     const code = reader.number(2);
-    return code ? { code, reason: reader.text(reader.number(2)) } : { id: reader.id() };
+    if (code > CONFIRM_DUPLICATE) return { code, reason: reader.text(reader.number(2)) };
+    return { id: reader.id(), isDuplicate: code === CONFIRM_DUPLICATE };
   },
   [Kind.DELIVERIES]: readDelivery,
   [Kind.ACK_RESULTS]: (reader) => ({ code: reader.number(2), reason: "the server rejected an ack" }),

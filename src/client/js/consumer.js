@@ -3,7 +3,8 @@
 // A consumer has `concurrency` slots. A call of the handler occupies one slot until the handler has returned and its
 // messages are settled. That also applies after the call was cancelled, because JavaScript cannot interrupt a function.
 // The consumer's capacity, which is the server's limit of in-flight messages, covers only the unsettled messages and
-// the free slots, so the consumer never holds a message that it cannot start. A handler for single messages is a batch
+// the free slots. The rest of a partial batch can be in transit when that batch starts. Those messages wait for the
+// next call, because later ones could overtake them if they were returned. A handler for single messages is a batch
 // handler with size 1.
 import { inspect } from "node:util";
 import { after } from "./connection.js";
@@ -33,6 +34,7 @@ class Call {
   timer;
 
   constructor(deliveries) {
+    this.size = deliveries.length;
     this.unsettled = new Set(deliveries);
     const others = deliveries.length > 1 ? ` and ${deliveries.length - 1} more` : "";
     this.label = `message ${deliveries[0].frame.id}${others}`;
@@ -49,6 +51,7 @@ export class Consumer {
   #callOf = new Map(); // Maps each unsettled delivery to its call.
   #waiting = []; // The deliveries of the next batch.
   #batchTimer;
+  #isBatchDue = false; // The batch timer has fired.
   #graceTimer;
   // The server delivered a message although no slot was free. That happens if a handler still works on a message that
   // the server no longer considers in flight, for example one that was deleted during an outage. The capacity is 0
@@ -103,18 +106,42 @@ export class Consumer {
   // --- Starting calls ---
 
   #onDelivery(delivery) {
-    const { concurrency, maxSize, maxWait } = this.#options;
     this.#waiting.push(delivery);
-    if (this.#calls.size === concurrency) this.#isOverrun = true;
-    if (this.isStopping || this.#isOverrun) this.#returnWaiting();
-    else if (this.#waiting.length === maxSize) this.#startCall();
-    else this.#batchTimer ??= after(maxWait, () => this.#startCall());
+    this.#dispatch();
   }
 
-  #takeWaiting() {
-    clearTimeout(this.#batchTimer);
-    this.#batchTimer = undefined;
-    return this.#waiting.splice(0);
+  /** Starts the calls that are due, and returns the messages that may not wait. */
+  #dispatch() {
+    const { concurrency, maxSize, maxWait } = this.#options;
+    if (this.isStopping || this.#isOverrun) return this.#returnWaiting();
+    while (this.#calls.size < concurrency && this.#waiting.length >= (this.#isBatchDue ? 1 : maxSize)) this.#startCall();
+    if (this.#waiting.length === 0) return;
+    this.#isOverrun = this.#calls.size === concurrency && this.#waiting.length > this.#unusedRoom();
+    if (this.#isOverrun) return this.#returnWaiting();
+    this.#batchTimer ??= after(maxWait, () => {
+      this.#isBatchDue = true;
+      this.#dispatch();
+    });
+  }
+
+  /** Defers #dispatch(), because the session may be about to revoke the waiting messages too. */
+  #dispatchSoon() {
+    if (this.#waiting.length > 0) queueMicrotask(() => this.#dispatch());
+  }
+
+  /** Returns how many messages the running calls lack to be full. A cancelled call may be hung and does not count. */
+  #unusedRoom() {
+    const running = [...this.#calls].filter((call) => !call.controller.signal.aborted);
+    return running.reduce((sum, call) => sum + this.#options.maxSize - call.size, 0);
+  }
+
+  #takeWaiting(count = Infinity) {
+    if (count >= this.#waiting.length) {
+      clearTimeout(this.#batchTimer);
+      this.#batchTimer = undefined;
+      this.#isBatchDue = false;
+    }
+    return this.#waiting.splice(0, count);
   }
 
   #returnWaiting() {
@@ -123,8 +150,7 @@ export class Consumer {
   }
 
   async #startCall() {
-    const deliveries = this.#takeWaiting();
-    if (deliveries.length === 0) return;
+    const deliveries = this.#takeWaiting(this.#options.maxSize);
     const { handler, timeout, manualAck, isBatch } = this.#options;
     const call = new Call(deliveries);
     const { signal } = call.controller;
@@ -183,6 +209,7 @@ export class Consumer {
     this.#config.log("error", `queue "${this.#queue}": ${reason} on ${call.label}`);
     this.#settleAll(call, Settlement.retry(`TimeoutError: ${reason}`));
     call.controller.abort(new HoldfastError(Code.TIMEOUT, reason));
+    this.#dispatchSoon();
   }
 
   /**
@@ -193,10 +220,12 @@ export class Consumer {
     const call = this.#callOf.get(delivery);
     if (!call) {
       this.#waiting = this.#waiting.filter((other) => other !== delivery);
+      if (this.#waiting.length === 0) this.#takeWaiting(); // This stops the batch timer.
       return;
     }
     this.#detach(call, delivery);
     if (call.unsettled.size === 0) call.controller.abort(error);
+    this.#dispatchSoon();
   }
 
   /** Cancels all calls, requeues their messages and stops waiting for them. */
@@ -236,6 +265,7 @@ export class Consumer {
     clearTimeout(call.timer);
     this.#calls.delete(call);
     this.#isOverrun = false;
+    this.#dispatchSoon();
     this.#session.update();
     if (this.isStopping && this.#calls.size === 0) {
       clearTimeout(this.#graceTimer);

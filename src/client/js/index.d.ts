@@ -131,6 +131,8 @@ export interface Topic<T = any> {
    * order. During an outage, the call waits unless `signal` or `outageTimeout` ends it.
    */
   publish(body: Body<T>, options?: PublishOptions): Promise<string>;
+  /** Works like publish(), and also reports whether the message was a duplicate. */
+  publishWithResult(body: Body<T>, options?: PublishOptions): Promise<Confirm>;
   /**
    * Publishes the messages in order, without waiting for each confirmation. Resolves with one result for each message,
    * so check each for an `error`. `options` has the defaults for all messages.
@@ -170,7 +172,15 @@ export interface PublishOptions {
   signal?: AbortSignal;
 }
 
-export type PublishResult = { id: string; error?: undefined } | { id?: undefined; error: HoldfastError };
+export interface Confirm {
+  id: string;
+  /** True if nothing was stored because of the deduplication id. `id` is then that of the first message. */
+  isDuplicate: boolean;
+}
+
+export type PublishResult =
+  | (Confirm & { error?: undefined })
+  | { id?: undefined; isDuplicate?: undefined; error: HoldfastError };
 
 export interface Queue<T = any> extends Topic<T> {
   /**

@@ -151,7 +151,11 @@ class Destination {
     return this.#target.name;
   }
 
-  async publish(body, { signal = undefined, ...options } = {}) {
+  async publish(body, options) {
+    return (await this.publishWithResult(body, options)).id;
+  }
+
+  async publishWithResult(body, { signal = undefined, ...options } = {}) {
     const publisher = this.#connections.publisher(this.#target);
     const send = (request) => publisher.publish(request, signal);
     return this.#connections.config.telemetry.send(this.name, encodeMessage(body, options), send);
@@ -175,7 +179,7 @@ class Destination {
     try {
       check(message?.body !== undefined, "each message of publishMany must have the form { body, ...options }");
       const { body, ...options } = message;
-      return { id: await this.publish(body, { ...common, ...options }) };
+      return await this.publishWithResult(body, { ...common, ...options });
     } catch (error) {
       return { error };
     }

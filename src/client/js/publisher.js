@@ -52,7 +52,7 @@ export class Publisher {
     this.#target = target;
   }
 
-  /** Sends a request from encodeMessage(), and returns a promise for the message id. Throws if it is invalid. */
+  /** Sends a request from encodeMessage(), and returns a promise for its confirm. Throws if it is invalid. */
   publish(request, signal) {
     if (signal?.aborted) throw cancelled(signal);
     const entry = new Entry(request, ++this.#lastSeq);
@@ -167,14 +167,14 @@ export class Publisher {
   #onReply(entry, reply) {
     this.#repliedSeq = entry.seq;
     this.#inFlight--;
-    this.#finish(entry, reply.code === OUTCOME_FORGOTTEN ? uncertain() : reply.code && serverError(reply), reply.id);
+    this.#finish(entry, reply.code === OUTCOME_FORGOTTEN ? uncertain() : reply.code && serverError(reply), reply);
   }
 
-  #finish(entry, error, id) {
+  #finish(entry, error, confirm) {
     this.#sent.delete(entry);
     this.#unsent.delete(entry);
     if (error) entry.reject(error);
-    else entry.resolve(id);
+    else entry.resolve(confirm);
     if (this.#unsent.size > 0) this.#sendSoon();
     if (this.#readyWaiters.length > 0 && !this.#isFull()) for (const wake of this.#readyWaiters.splice(0)) wake();
   }

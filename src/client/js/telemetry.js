@@ -31,9 +31,9 @@ class Tracing {
     const links = this.#linksTo(request.attributes);
     const options = { kind: SpanKind.PRODUCER, links, attributes: {} };
     return this.#inSpan("send", destination, options, context.active(), async (span, spanContext) => {
-      const id = await action(this.withContext(request, spanContext));
-      span.setAttribute("messaging.message.id", id);
-      return id;
+      const confirm = await action(this.withContext(request, spanContext));
+      span.setAttribute("messaging.message.id", confirm.id);
+      return confirm;
     });
   }
 

@@ -341,6 +341,8 @@ reply_format(const struct request *request,
         break;
     case REPLY_ID:
         put_id_field(out, "\"id\":\"", &reply->id, "\"," SUCCESS);
+        if (reply->number != 0)
+            bytes_put_text(out, ",\"duplicate\":true");
         break;
     case REPLY_SESSION:
         put_id_field(out, SUCCESS ",\"sessionid\":\"", &reply->id, "\"");

@@ -158,6 +158,7 @@ confirm_cb(const struct holdfast_publish_result *result,
     event_begin(&e, error == NULL ? "published" : "failed", error);
     json_put_u64(&e.w, "n", (uintptr_t)n);
     event_put(&e, "id", result != NULL ? result->id : NULL);
+    json_put_bool(&e.w, "duplicate", result != NULL && result->is_duplicate);
     event_print(&e);
     pending--;
 }

@@ -111,7 +111,7 @@ func report(n int, result holdfast.Result) {
 	if result.Err != nil {
 		emit("failed", fields{"n": n}, result.Err)
 	} else {
-		emit("published", fields{"n": n, "id": result.ID}, nil)
+		emit("published", fields{"n": n, "id": result.ID, "duplicate": result.IsDuplicate}, nil)
 	}
 }
 

@@ -56,7 +56,8 @@ async function publish(client) {
   const targets = names.map((name) => (args.what === "topic" ? client.topic(name) : client.queue(name)));
   const lines = readFileSync(args.bodies, "utf8").split("\n").slice(0, -1);
   const bodies = lines.map((line) => (args.hex ? Buffer.from(line, "hex") : args.json ? JSON.parse(line) : line));
-  const report = ({ id, error }, n) => (error ? emit("failed", { n, ...failure(error) }) : emit("published", { n, id }));
+  const report = ({ id, isDuplicate, error }, n) =>
+    error ? emit("failed", { n, ...failure(error) }) : emit("published", { n, id, duplicate: isDuplicate });
   if (args.many) {
     const messages = bodies.map((body) => ({ body }));
     return (await targets[0].publishMany(messages, publishOptions())).forEach(report);
@@ -66,9 +67,9 @@ async function publish(client) {
     const target = targets[n % targets.length];
     await target.ready();
     if (isStopped) break;
-    const result = target.publish(body, publishOptions());
+    const result = target.publishWithResult(body, publishOptions());
     emit("accepted", { n });
-    results.push(result.then((id) => ({ id }), (error) => ({ error })).then((outcome) => report(outcome, n)));
+    results.push(result.catch((error) => ({ error })).then((outcome) => report(outcome, n)));
   }
   await Promise.all(results);
 }

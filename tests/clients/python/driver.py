@@ -67,7 +67,8 @@ def report(n: int, result: object) -> None:
     if isinstance(result, HoldfastError):
         emit("failed", n=n, code=result.code, reason=result.reason)
     else:
-        emit("published", n=n, id=result)
+        assert isinstance(result, holdfast.MessageId)
+        emit("published", n=n, id=result, duplicate=result.is_duplicate)
 
 
 def publish(client: holdfast.Client) -> None:

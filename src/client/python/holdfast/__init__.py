@@ -14,6 +14,7 @@ publishes without creating duplicates. All times are in seconds. The library log
 """
 
 from ._async import AsyncClient, AsyncConsumer, AsyncQueue, AsyncTopic, connect_async
+from ._batch import MessageId
 from ._errors import Code, HoldfastError, PublishManyError, UsageError
 from ._message import Message, Reject, Retry
 from ._options import VERSION, ClientOptions, Event
@@ -35,6 +36,7 @@ __all__ = [
     "Event",
     "HoldfastError",
     "Message",
+    "MessageId",
     "Outgoing",
     "PublishManyError",
     "PublishOptions",

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Self, Unpack
 
 from . import _control
-from ._batch import to_json
+from ._batch import MessageId, to_json
 from ._consumer import ConsumerOptions, Dispatcher
 from ._control import Setting
 from ._errors import Code, HoldfastError, UsageError, check
@@ -66,7 +66,9 @@ class AsyncTopic:
     def __repr__(self) -> str:
         return f"<holdfast.{type(self).__name__} {self.name!r}>"
 
-    async def publish(self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]) -> str:
+    async def publish(
+        self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]
+    ) -> MessageId:
         """Publishes a message, and returns its id when the cluster has confirmed it.
 
         A dict or a list is sent as JSON. PublishOptions describes the options. timeout overrides the client's
@@ -77,7 +79,7 @@ class AsyncTopic:
 
     async def submit(
         self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]
-    ) -> asyncio.Future[str]:
+    ) -> asyncio.Future[MessageId]:
         """Starts a publish, and returns a future for the message id.
 
         Waits only while max_pending publishes are unconfirmed. Messages are stored in the order of the calls.
@@ -86,7 +88,7 @@ class AsyncTopic:
 
     async def publish_many(
         self, messages: Iterable[Body | Outgoing], *, timeout: float | None = None, **options: Unpack[PublishOptions]
-    ) -> list[str]:
+    ) -> list[MessageId]:
         """Publishes the messages in order without waiting for each confirmation, and returns their ids.
 
         The options and the timeout apply to each message. The call is not atomic. If any message fails, it raises

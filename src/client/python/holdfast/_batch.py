@@ -17,12 +17,23 @@ PUBLISHES, CONFIRMS, DELIVERIES, ACKS, ACK_RESULTS = range(1, 6)
 TYPE_TEXT, TYPE_BINARY = 1, 2
 FLAG_BINARY, FLAG_SEQUENCE = 0x1, 0x2
 ID_BYTES = 16
+CONFIRM_DUPLICATE = 1
 
 _HEADER = Struct("<BH")
 _ENTRY = Struct("<HI")
 _NUMBERED_ENTRY = Struct("<HIQ")
 _DELIVERY = Struct("<16sQIBBII")
 _U16 = Struct("<H")
+
+
+class MessageId(str):
+    """The id of a confirmed message.
+
+    is_duplicate is True if nothing was stored because of the deduplication id. The id is then that of the first
+    message, which may have been deleted.
+    """
+
+    is_duplicate = False
 
 
 def _number(size: int) -> Callable[[int], bytes]:
@@ -86,11 +97,15 @@ def _format_id(data: bytes) -> str:
 
 
 def _read_confirm(batch: bytes, at: int) -> tuple[Frame, int]:
-    if code := _U16.unpack_from(batch, at)[0]:
+    code = _U16.unpack_from(batch, at)[0]
+    if code > CONFIRM_DUPLICATE:
         end = at + 4 + _U16.unpack_from(batch, at + 2)[0]
         return {"code": code, "reason": batch[at + 4 : end].decode(errors="replace")}, end
     end = at + 2 + ID_BYTES
-    return {"id": _format_id(batch[at + 2 : end])}, end
+    message_id = MessageId(_format_id(batch[at + 2 : end]))
+    if code:
+        message_id.is_duplicate = True
+    return {"id": message_id}, end
 
 
 def _read_ack_result(batch: bytes, at: int) -> tuple[Frame, int]:

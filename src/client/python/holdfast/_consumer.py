@@ -4,8 +4,11 @@ A consumer has `concurrency` slots. A call of the handler occupies one slot unti
 messages are settled. A cancelled handler therefore occupies its slot for as long as it runs.
 
 The consumer's capacity, which is the server's limit of in-flight messages, is the number of unsettled messages in
-calls, plus one batch for each free slot. A message that arrives without a free slot is returned as unseen, so that
-another consumer can handle it. A handler for single messages is treated as a batch handler with a batch size of 1.
+calls, plus one batch for each free slot. The rest of a partial batch can be in transit when that batch starts. Those
+messages wait for the next call, because later ones could overtake them if they were returned. Other messages that
+arrive without a free slot are returned as unseen, so that another consumer can handle them.
+
+A handler for single messages is treated as a batch handler with a batch size of 1.
 """
 
 import asyncio
@@ -156,7 +159,7 @@ class Dispatcher:
                 call.timer.cancel()
         self._waiting = deque(delivery for delivery in self._waiting if delivery.is_open)
         self._start_calls()
-        if self.is_stopping or len(self._calls) == self._options.concurrency:
+        if self.is_stopping or (self._waiting and len(self._waiting) > self._max_waiting()):
             while self._waiting:
                 self._is_overrun = True
                 self._session.settle(self._waiting.popleft(), UNSEEN)
@@ -164,6 +167,12 @@ class Dispatcher:
         if self.is_stopping and (self.gave_up_at or not self._calls):
             self._give_up()
             self._session.finish()
+
+    def _max_waiting(self) -> int:
+        """Returns the unused room in all slots. A cancelled call has none, because its handler may be hung."""
+        size = self._options.max_size
+        used = sum(size if call.is_cancelled else len(call.deliveries) for call in self._calls)
+        return self._options.concurrency * size - used
 
     def _start_calls(self) -> None:
         options = self._options
@@ -201,6 +210,7 @@ class Dispatcher:
         delivery.message._cancel(reason)
         if not call.count_open():
             call.cancel(reason)
+            self.wake()
 
     def _on_timeout(self, call: _Call) -> None:
         if not call.is_cancelled:
@@ -208,6 +218,7 @@ class Dispatcher:
             self._report(call, call.timeout_error)
             self._settle_all(call, settlement_for(call.timeout_error))
             call.cancel("timeout")
+            self.wake()
 
     # --- One call ---
 

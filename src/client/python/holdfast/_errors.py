@@ -2,6 +2,8 @@
 
 from enum import IntEnum
 
+from ._batch import MessageId
+
 
 class Code(IntEnum):
     """The error codes that an application is likely to handle. Codes from 900 come from the library itself."""
@@ -57,7 +59,7 @@ class PublishManyError(HoldfastError):
     results has one element for each message, in order: its id, or the HoldfastError with which it failed.
     """
 
-    def __init__(self, results: list[str | HoldfastError]) -> None:
+    def __init__(self, results: list[MessageId | HoldfastError]) -> None:
         errors = [result for result in results if isinstance(result, HoldfastError)]
         super().__init__(errors[0].code, f"{len(errors)} of {len(results)} messages failed: {errors[0].reason}")
         self.results = results

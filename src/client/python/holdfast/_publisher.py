@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from ._batch import MAX_BATCH_BYTES, MAX_BATCH_ENTRIES, Frame, encode_publish, encode_publishes
+from ._batch import MAX_BATCH_BYTES, MAX_BATCH_ENTRIES, Frame, MessageId, encode_publish, encode_publishes
 from ._connection import Connection
 from ._errors import Code, HoldfastError, PublishManyError
 from ._options import to_seconds
@@ -30,7 +30,7 @@ UNCERTAIN_REASON = "the message may or may not be stored: the server can no long
 @dataclass(eq=False, slots=True)
 class _Entry:
     data: bytes  # from encode_publish()
-    result: asyncio.Future[str]
+    result: asyncio.Future[MessageId]
     seq: int
     is_durable: bool
     was_sent: bool = False
@@ -61,7 +61,7 @@ class Publisher:
         self._last_seq = 0
         self._replied_seq = 0  # no publish up to this sequence number is sent again
 
-    async def submit(self, body: Body, options: PublishOptions, timeout: float | None) -> asyncio.Future[str]:
+    async def submit(self, body: Body, options: PublishOptions, timeout: float | None) -> asyncio.Future[MessageId]:
         """Waits until fewer than max_pending publishes are unconfirmed, and returns a future for the message id.
 
         The timeout covers both that wait and the confirmation.
@@ -96,13 +96,13 @@ class Publisher:
 
     async def publish_many(
         self, messages: Iterable[Body | Outgoing], options: PublishOptions, timeout: float | None
-    ) -> list[str]:
+    ) -> list[MessageId]:
         """Publishes the messages in order. After the first timeout, the messages that are left fail without a wait."""
-        outcomes: list[asyncio.Future[str] | HoldfastError] = []
+        outcomes: list[asyncio.Future[MessageId] | HoldfastError] = []
         has_timed_out = False
         skipped = HoldfastError(Code.TIMEOUT, "the message was not sent, because an earlier one timed out")
 
-        def observe(result: asyncio.Future[str]) -> None:
+        def observe(result: asyncio.Future[MessageId]) -> None:
             nonlocal has_timed_out
             error = None if result.cancelled() else result.exception()
             has_timed_out |= isinstance(error, HoldfastError) and error.code == Code.TIMEOUT
@@ -125,7 +125,7 @@ class Publisher:
             for outcome in outcomes:
                 if isinstance(outcome, asyncio.Future) and not outcome.done():
                     outcome.cancel()
-        ids = [result for result in results if isinstance(result, str)]
+        ids = [result for result in results if isinstance(result, MessageId)]
         if len(ids) < len(results):
             raise PublishManyError(results)
         return ids
@@ -234,7 +234,7 @@ class Publisher:
             self._is_idle.set()
 
 
-async def _result_or_error(outcome: asyncio.Future[str] | HoldfastError) -> str | HoldfastError:
+async def _result_or_error(outcome: asyncio.Future[MessageId] | HoldfastError) -> MessageId | HoldfastError:
     try:
         return outcome if isinstance(outcome, HoldfastError) else await outcome
     except HoldfastError as error:

@@ -9,6 +9,7 @@ from typing import Any, Self, TypeVar, Unpack
 
 from ._async import AsyncClient, AsyncConsumer, AsyncTopic, check_name, check_not_in_handler
 from ._background import Background, process_identity
+from ._batch import MessageId
 from ._control import Setting
 from ._errors import check
 from ._message import Message
@@ -62,7 +63,9 @@ class Topic:
     def _handle(self, client: AsyncClient) -> AsyncTopic:
         return client.queue(self.name) if isinstance(self, Queue) else client.topic(self.name)
 
-    def publish(self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]) -> str:
+    def publish(
+        self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]
+    ) -> MessageId:
         """Publishes a message, and returns its id when the cluster has confirmed it.
 
         A dict or a list is sent as JSON. PublishOptions describes the options. timeout overrides the client's
@@ -73,21 +76,21 @@ class Topic:
 
     def submit(
         self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]
-    ) -> concurrent.futures.Future[str]:
+    ) -> concurrent.futures.Future[MessageId]:
         """Starts a publish, and returns a future for the message id. A failure is also logged.
 
         Blocks only while max_pending publishes are unconfirmed. Messages are stored in the order of the calls. The
         future's callbacks run on the client's event loop and must not block.
         """
 
-        async def start(client: AsyncClient) -> concurrent.futures.Future[str]:
+        async def start(client: AsyncClient) -> concurrent.futures.Future[MessageId]:
             return _to_thread_future(self.name, await self._handle(client).submit(body, timeout=timeout, **options))
 
         return self._client._call(start)
 
     def publish_many(
         self, messages: Iterable[Body | Outgoing], *, timeout: float | None = None, **options: Unpack[PublishOptions]
-    ) -> list[str]:
+    ) -> list[MessageId]:
         """Publishes the messages in order without waiting for each confirmation, and returns their ids.
 
         The options and the timeout apply to each message. The call is not atomic. If any message fails, it raises
@@ -315,11 +318,11 @@ def connect(urls: str | Sequence[str] | None = None, **options: Unpack[ClientOpt
     return client
 
 
-def _to_thread_future(name: str, inner: asyncio.Future[str]) -> concurrent.futures.Future[str]:
+def _to_thread_future(name: str, inner: asyncio.Future[MessageId]) -> concurrent.futures.Future[MessageId]:
     """Returns a thread-safe future with the outcome of a publish. Cancelling it cancels the publish."""
-    outer: concurrent.futures.Future[str] = concurrent.futures.Future()
+    outer: concurrent.futures.Future[MessageId] = concurrent.futures.Future()
 
-    def copy_outcome(inner: asyncio.Future[str]) -> None:
+    def copy_outcome(inner: asyncio.Future[MessageId]) -> None:
         with suppress(concurrent.futures.InvalidStateError):  # the application has cancelled the future
             if inner.cancelled():
                 outer.cancel()

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from ._batch import Frame
+from ._batch import Frame, MessageId
 from ._errors import HoldfastError
 from ._options import VERSION
 
@@ -44,7 +44,7 @@ def _record_error(span: "trace.Span", error: BaseException) -> None:
     span.record_exception(error)
 
 
-def trace_publish(destination: str, frame: Frame, result: asyncio.Future[str]) -> None:
+def trace_publish(destination: str, frame: Frame, result: asyncio.Future[MessageId]) -> None:
     """Starts a span that ends when `result` is done, and adds the span's context to the frame's attributes.
 
     If the frame already has a trace context, that context is not replaced, and the span links to it.
@@ -64,7 +64,7 @@ def trace_publish(destination: str, frame: Frame, result: asyncio.Future[str]) -
         if carrier:
             frame["attributes"] = carrier
 
-    def end(result: asyncio.Future[str]) -> None:
+    def end(result: asyncio.Future[MessageId]) -> None:
         if error := asyncio.CancelledError() if result.cancelled() else result.exception():
             _record_error(span, error)
         else:
