@@ -2,6 +2,7 @@
  * message is confirmed before the next is sent, so no line after a failed one is
  * stored. */
 #include "base/text.h"
+#include "base/topic_name.h"
 #include "client/message.h"
 #include "client/publisher.h"
 #include "ctl/commands/commands.h"
@@ -33,7 +34,8 @@ publication_of(const struct options *o, struct slice body)
     m.ttl_secs = (uint32_t)o->ttl_secs;
     m.key = o->key;
     m.kind = o->kind;
-    m.subject = o->topic;
+    m.subject = o->subject;
+    m.dedupid = o->dedup_id;
     return m;
 }
 
@@ -65,10 +67,14 @@ print_result(const struct options *o, const struct holdfast_publish_result *resu
                        "{\"status\":\"Success.\",\"subscribers\":%s}", text);
     } else {
         (void)snprintf(text, sizeof text, "%s", result->id);
-        (void)snprintf(json, sizeof json, "{\"id\":\"%s\",\"status\":\"Success.\"}",
-                       text);
+        (void)snprintf(json, sizeof json, "{\"id\":\"%s\",\"status\":\"Success.\"%s}",
+                       text, result->is_duplicate ? ",\"duplicate\":true" : "");
     }
     ctl_reply_line(o, slice_from_text(json), slice_from_text(text));
+    if (result->is_duplicate)
+        ctl_note(
+            o,
+            "duplicate: nothing was stored, and the id is that of the first message");
 }
 
 static enum ctl_exit
@@ -113,8 +119,8 @@ publish_lines(struct pub *p)
     return code;
 }
 
-enum ctl_exit
-ctl_pub(const struct options *o, int argc, char **argv)
+static enum ctl_exit
+publish_all(const struct options *o, int argc, char **argv)
 {
     struct pub p = {.o = o};
     struct holdfast_error error;
@@ -129,4 +135,22 @@ ctl_pub(const struct options *o, int argc, char **argv)
             code = publish_body(&p, slice_from_text(argv[0]));
     (void)holdfast_close(p.library.client, NULL); /* No publishes are pending. */
     return code;
+}
+
+enum ctl_exit
+ctl_pub(const struct options *o, int argc, char **argv)
+{
+    if (o->topic == NULL)
+        return publish_all(o, argc, argv);
+    if (o->queue != NULL)
+        return ctl_fail(o, CTL_USAGE,
+                        "--topic cannot be combined with --queue: set a message's "
+                        "subject with --subject");
+    char name[STORED_NAME_BYTES + 1];
+    if (snprintf(name, sizeof name, TOPIC_NAME_PREFIX "%s",
+                 name_plain_text(o->topic)) >= (int)sizeof name)
+        return ctl_fail(o, CTL_USAGE, "the name of the topic is too long");
+    struct options to_topic = *o;
+    to_topic.queue = name;
+    return publish_all(&to_topic, argc, argv);
 }
