@@ -18,6 +18,7 @@
 
 #include "base/topic_name.h"
 #include "broker/access.h"
+#include "broker/grants.h"
 #include "broker/internal.h"
 #include "broker/topics.h"
 #include "rpc/api_subscription.h"
@@ -158,6 +159,8 @@ create(struct broker *b,
     if (differs(&current, given))
         return FAILURE_BOUND;
     api_subscription_put(&request->names, &(struct api_subscription){.id = current.id});
+    const struct subscription *sub = subscription_find(topic, given->queue);
+    (void)broker_adopt_binding(b, &sub);
     return 0;
 }
 

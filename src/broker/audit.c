@@ -218,6 +218,8 @@ audit_subscription(struct broker *b,
 {
     struct draft d;
     begin_subscription(b, &d, action, sub);
+    if (action == EVENT_PAUSE && sub->fields.position.is_suspended)
+        json_put_text(&d.w, "denied_key", sub->fields.grantor);
     if (action == EVENT_FILTER)
         put_options(&d, &sub->fields.options);
     finish(b, &d);

@@ -7,6 +7,7 @@
 #include "broker/api.h"
 #include "broker/client.h"
 #include "broker/dead_letters.h"
+#include "broker/grants.h"
 #include "broker/internal.h"
 #include "broker/lease.h"
 #include "broker/session.h"
@@ -143,6 +144,13 @@ permits(struct broker *b,
             return key != NULL;
         name = sub->topic->name;
     }
+    return key != NULL && access_allows(b->state, key, name, needed);
+}
+
+bool
+authz_key_allows(struct broker *b, struct slice id, const char *name, uint8_t needed)
+{
+    const struct access_key *key = access_key_find(keys_of(b), id);
     return key != NULL && access_allows(b->state, key, name, needed);
 }
 
@@ -293,6 +301,10 @@ void
 authz_enforce_leases(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
+    if (!grants_enforce(b, q)) {
+        timer_set(b, &lq->timers[TIMER_REVOKE], b->clock.time_ms);
+        return;
+    }
     uint64_t permitted = 0; /* The last credential that has passed the check. */
     struct message *m = leased_from(q, lq->revoke_until_ms, lq->revoke_order);
     while (m != NULL) {

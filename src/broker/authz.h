@@ -60,6 +60,11 @@ bool authz_allow_role(struct broker *b,
                       const char *queue,
                       enum login_role role);
 
+/* Returns true if the access key with this id exists and has any of the permissions in `needed` on
+ * the queue or topic with this stored name. */
+bool
+authz_key_allows(struct broker *b, struct slice id, const char *name, uint8_t needed);
+
 /* Works like authz_allow_role(), but also considers the options of an AMQP link. A link
  * that only browses the queue needs fewer permissions than one that consumes from
  * it. */
@@ -79,7 +84,7 @@ bool authz_allow_api(struct broker *b,
  * credentials no longer permit, and requeues their messages. If there are many sessions or
  * leases, timers end the rest. Returns the number of clients that it has closed. */
 uint32_t authz_enforce(struct broker *b, struct leader_queue *lq);
-/* Continues to end the queue's revoked leases when TIMER_REVOKE fires. */
+/* Continues to enforce the queue's grants (broker/grants.h) and to end its revoked leases when TIMER_REVOKE fires. */
 void authz_enforce_leases(struct broker *b, struct leader_queue *lq);
 /* Calls authz_enforce() for every queue. Call it when an access key has changed, when
  * TIMER_SECRET fires, and when this node starts leading. The time is linear in the number of

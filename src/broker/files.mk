@@ -50,6 +50,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/gateways.h \
 	src/broker/internal.h \
 	src/broker/leader_queue.c src/broker/leader_queue.h \
+	src/broker/grants.c src/broker/grants.h \
 	src/broker/import.c src/broker/import.h \
 	src/broker/import_position.c src/broker/import_position.h \
 	src/broker/isolation.c src/broker/isolation.h \

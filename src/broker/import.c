@@ -10,6 +10,7 @@
 #include "broker/audit.h"
 #include "broker/dead_letters.h"
 #include "broker/delay.h"
+#include "broker/grants.h"
 #include "broker/import_position.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
@@ -278,6 +279,8 @@ begin_queue(struct import *x,
                                     .queue = q->number});
     audit_creation(b, q);
     (void)broker_metadata_store(b, q, from->metadata);
+    broker_metadata_set_grant(b, q, metadata_dead_grant(from->metadata));
+    grants_enforce_dead_target(b, q);
     if (from->is_paused)
         propose(b, &(struct record){
                        .type = RECORD_QUEUE_PAUSE, .queue = q->number, .is_paused = 1});
@@ -710,6 +713,7 @@ add_dead_source(struct import *x, struct slice name)
                           .type = RECORD_SETTINGS_SET,
                           .queue = source->number,
                           .settings = {1, {{SETTING_DEAD_LETTER_QUEUE, q->number}}}});
+    grants_enforce_dead_target(x->b, source);
     return 0;
 }
 

@@ -121,8 +121,8 @@ broker_metadata_prepare(const struct broker *b,
     return code != 0 ? code : change_rate_admit(b, q, ret_map->size);
 }
 
-uint64_t
-broker_metadata_store(struct broker *b, const struct queue *q, struct slice map)
+static uint64_t
+store(struct broker *b, const struct queue *q, struct slice map)
 {
     if (slice_equal(map, metadata_slice(q->metadata)))
         return batch_required_for_read(b);
@@ -131,6 +131,40 @@ broker_metadata_store(struct broker *b, const struct queue *q, struct slice map)
     /* The batch's timestamp becomes the queue's changed_ms, so it must be current. */
     batch_begin_now(b, true);
     return operate_apply(b, &record);
+}
+
+static uint64_t
+store_with_grant(struct broker *b,
+                 const struct queue *q,
+                 struct slice map,
+                 struct dead_grant grant)
+{
+    struct bytes result = {0};
+    struct metadata_entry entry = {METADATA_ATTRIBUTE,
+                                   slice_from_text(METADATA_GRANTOR), grant.grantor};
+    bytes_put_slice(&result, map);
+    edit(&result, &entry, grant.is_suspended || grant.grantor.size == 0);
+    entry.name = slice_from_text(METADATA_DENIED_GRANTOR);
+    edit(&result, &entry, !grant.is_suspended);
+    uint64_t batch = store(b, q, contents(&result));
+    bytes_fini(&result);
+    return batch;
+}
+
+uint64_t
+broker_metadata_store(struct broker *b, const struct queue *q, struct slice map)
+{
+    return store_with_grant(b, q, map,
+                            metadata_dead_grant(metadata_slice(q->metadata)));
+}
+
+void
+broker_metadata_set_grant(struct broker *b,
+                          const struct queue *q,
+                          struct dead_grant grant)
+{
+    if (q->metadata != NULL || grant.grantor.size > 0)
+        (void)store_with_grant(b, q, metadata_slice(q->metadata), grant);
 }
 
 static bool

@@ -15,6 +15,7 @@
 #include "broker/client.h"
 #include "broker/dead_letters.h"
 #include "broker/dispatch.h"
+#include "broker/grants.h"
 #include "broker/import.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
@@ -207,7 +208,11 @@ broker_create_queue(struct broker *b,
     unsigned code = operate_admit_queues(b, 1);
     if (code != 0)
         return code == FAILURE_QUOTA_QUEUES ? ST_DENIED : ST_NOMEM;
-    audit_creation(b, operate_create_queue(b, spec));
+    batch_pin(b);
+    const struct queue *q = operate_create_queue(b, spec);
+    audit_creation(b, q);
+    grants_adopt_dead_target(b, q);
+    batch_unpin(b);
     *ret_batch = batch_open_number(b);
     return ST_OK;
 }
@@ -373,6 +378,8 @@ broker_set_settings(struct broker *b,
     for (uint32_t i = 0; i < set->count; i++)
         if (set->items[i].id == SETTING_DLQ_RETENTION_SECS)
             copy_retention_to_dlq(b, q);
+        else if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE)
+            grants_adopt_dead_target(b, q);
     batch_unpin(b);
     admin_settings_changed(b, leader_queue_of(q));
     dispatch(b, leader_queue_of(q)); /* A higher key-limit can unblock messages. */

@@ -38,7 +38,8 @@ overflow_needed_from(const struct queue *topic)
     uint64_t from = TOPIC_NOT_NEEDED;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
-        if (sub->fields.position.is_behind && overflow_serves(sub))
+        if (sub->fields.position.is_behind &&
+            (overflow_serves(sub) || sub->fields.position.was_suspended))
             from = min_u64(from, sub->fields.position.cursor.position);
     }
     return from;

@@ -3,6 +3,7 @@
  * A JMS subscriber needs only the consume permission, so the publishers must not depend on it. If it
  * is full, it falls behind as it would on a topic with an archive. The topic then archives its
  * messages until all subscribers have caught up. That temporary archive is the topic's overflow.
+ * It also keeps the messages of a suspended subscription (broker/grants.h).
  *
  * A subscriber that still reads never loses a message for lack of space: publishes are rejected
  * instead (broker/disk_space.h). The segments that only other subscribers need are abandoned. Those

@@ -7,6 +7,7 @@
 #include "base/minmax.h"
 #include "broker/audit.h"
 #include "broker/change_rate.h"
+#include "broker/grants.h"
 #include "broker/internal.h"
 #include "broker/operate.h"
 #include "broker/quota.h"
@@ -192,6 +193,9 @@ plan_subscription(struct broker *b,
                      .cursor = topic_seek(topic->topic, from_ms),
                      .from_ms = min_u64(from_ms, b->clock.time_ms)},
     };
+    /* A JMS subscriber needs no grantor, because its consumers need a permission on the topic. */
+    if (!name_is_subscriber(queue))
+        ret_record->subscription.grantor = grants_current_grantor(b);
     return set_options(b, options, is_import, ret_record);
 }
 
@@ -269,7 +273,12 @@ topics_import_binding(struct broker *b,
     }
     fields->owner = from->owner;
     fields->account = from->owner.size > 0 ? account_id_of_key(from->owner) : 0;
-    audit_subscribe(b, store(b, &record), false);
+    fields->grantor = from->grantor;
+    fields->position.is_suspended = from->position.is_suspended;
+    fields->position.was_suspended = from->position.was_suspended;
+    const struct subscription *sub = store(b, &record);
+    audit_subscribe(b, sub, false);
+    grants_enforce_binding(b, sub);
     return 0;
 }
 
@@ -288,10 +297,27 @@ broker_set_subscription(struct broker *b,
     unsigned code = set_options(b, options, false, &record);
     if (code != 0)
         return code;
+    if (options->fallback.size > 0 &&
+        !slice_equal(options->fallback, sub->fields.options.fallback))
+        record.subscription.grantor = grants_current_grantor(b);
     batch_pin(b);
-    audit_subscription(b, store(b, &record), EVENT_FILTER);
+    sub = store(b, &record);
+    audit_subscription(b, sub, EVENT_FILTER);
+    grants_enforce_binding(b, sub);
     batch_unpin(b);
     return 0;
+}
+
+const struct subscription *
+topics_set_grantor(struct broker *b,
+                   const struct subscription *sub,
+                   struct slice grantor)
+{
+    struct record record = {.type = RECORD_SUBSCRIPTION_SET,
+                            .queue = sub->topic->number,
+                            .subscription = sub->fields};
+    record.subscription.grantor = grantor;
+    return store(b, &record);
 }
 
 void
@@ -311,14 +337,20 @@ broker_unbind(struct broker *b, const struct subscription *sub)
     batch_unpin(b);
 }
 
-void
-broker_set_paused(struct broker *b, const struct subscription *sub, bool is_paused)
+static void
+set_paused(struct broker *b,
+           const struct subscription *sub,
+           bool is_paused,
+           bool is_suspended)
 {
     const struct queue *q = sub->queue;
     struct subscription_position position = sub->fields.position;
     assert(b->is_leading);
-    if (position.is_paused == is_paused)
+    if (position.is_paused == is_paused && position.is_suspended == is_suspended)
         return;
+    position.is_suspended = is_suspended;
+    position.was_suspended =
+        is_suspended || (position.is_behind && position.was_suspended);
     if (!position.is_behind)
         position.cursor = sub->topic->topic->end;
     position.is_behind = true;
@@ -332,6 +364,20 @@ broker_set_paused(struct broker *b, const struct subscription *sub, bool is_paus
         task_runners_cancel(b, leader_queue_of(task_source(b->state, q, TASK_REDRIVE)));
     }
     batch_unpin(b);
+}
+
+void
+broker_set_paused(struct broker *b, const struct subscription *sub, bool is_paused)
+{
+    set_paused(b, sub, is_paused, false);
+}
+
+void
+topics_set_suspended(struct broker *b,
+                     const struct subscription *sub,
+                     bool is_suspended)
+{
+    set_paused(b, sub, is_suspended, is_suspended);
 }
 
 /* Each subscription can have a replay and a dry run of a replay to cancel. Each

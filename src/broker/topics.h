@@ -79,6 +79,15 @@ unsigned topics_import_binding(struct broker *b,
                                const struct queue *topic,
                                const struct subscription_fields *from) MUST_USE;
 
+/* Works like broker_set_paused() for a suspension (broker/grants.h). */
+void topics_set_suspended(struct broker *b,
+                          const struct subscription *sub,
+                          bool is_suspended);
+/* Changes the grantor of a subscription. Invalidates `sub` and returns its replacement. */
+const struct subscription *topics_set_grantor(struct broker *b,
+                                              const struct subscription *sub,
+                                              struct slice grantor);
+
 /* Ends the replays and catch-ups of all subscriptions to a topic that is about to be deleted. */
 void topic_stop_backfills(struct broker *b, const struct queue *topic);
 

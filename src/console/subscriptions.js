@@ -17,6 +17,8 @@ function filterText({ kinds, prefix, policy, policy_scope, selector }) {
   return capitalize(conditions.filter(Boolean).join("; ") || "all messages");
 }
 
+const isStopped = (state) => state === "paused" || state === "suspended";
+
 /** Returns the lines that describe a subscription's filter, delivery form and state. */
 export const subscriptionNotes = (row) => [
   h("small", filterText(row)),
@@ -74,7 +76,7 @@ function pauseButton({ subscription: name, topic, state }, label) {
       return `${name} is paused.`;
     },
   };
-  if (state === "paused") return button("Resume", resume, { "aria-label": `Resume ${label}` });
+  if (isStopped(state)) return button("Resume", resume, { "aria-label": `Resume ${label}` });
   return button("Pause", () => confirmAction(confirmation), { "aria-label": `Pause ${label}` });
 }
 
@@ -96,7 +98,7 @@ function unbindButton({ subscription: name, topic }, label) {
  * readers. replay() opens the replay dialog.
  */
 export function subscriptionButtons(row, label, replay) {
-  const mayReplay = row.has_archive && row.state !== "paused" && !row.queue_missing && may(row.subscription, "manage");
+  const mayReplay = row.has_archive && !isStopped(row.state) && !row.queue_missing && may(row.subscription, "manage");
   return [
     mayReplay && button("Replay", replay, { "aria-label": `Replay to ${label}` }),
     ownsTopic(row.topic) && pauseButton(row, label),

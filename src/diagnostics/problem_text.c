@@ -894,6 +894,19 @@ paused(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+suspended(struct problem_text *s, const struct problem_subject *of)
+{
+    bool is_binding = of->queue->has_suspended_binding;
+    bytes_printf(&s->text, "%s is suspended.",
+                 is_binding ? "A subscription" : "The setting dead-letter-queue");
+    bytes_put_text(&s->cause, "The access key that set it up has lost its permission.");
+    bytes_put_text(&s->next, "Restore the permission, or take over with 'holdfastctl ");
+    advise(s, of,
+           is_binding ? "subscription resume NAME'."
+                      : "queue set NAME dead-letter-queue=QUEUE'.");
+}
+
+static void
 task_failed(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "The last task failed after moving %s.",
@@ -919,7 +932,7 @@ move_stalled(struct problem_text *s, const struct problem_subject *of)
         fence_phase_name(phase),
         phase == FENCE_DRAINING ? "nothing is delivered" : "clients are rejected");
     bytes_put_text(&s->cause,
-                   "The move command was interrupted, or it is still copying.");
+                   "The move command was interrupted, or its copy makes no progress.");
     bytes_printf(&s->next, "If the command has ended, resume it with 'holdfastctl %s",
                  is_about_topic(of) ? "topic" : "queue");
     advise(s, of, " move NAME --to CONTEXT'.");
@@ -970,6 +983,7 @@ problem_text_init(struct problem_text *s,
         [PROBLEM_ARCHIVE] = archive,
         [PROBLEM_BACKLOG_MISSING] = backlog_missing,
         [PROBLEM_UNREADABLE] = unreadable,
+        [PROBLEM_SUSPENDED] = suspended,
         [PROBLEM_MOVE_STALLED] = move_stalled,
         [PROBLEM_IMPORT_STALLED] = import_stalled,
         [PROBLEM_FAILING] = failing,

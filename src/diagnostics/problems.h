@@ -38,6 +38,7 @@
     X(PROBLEM_NEARLY_FULL, "nearly-full") \
     X(PROBLEM_MISSED, "missed") \
     X(PROBLEM_QUEUE_MISSING, "queue-missing") \
+    X(PROBLEM_SUSPENDED, "suspended") \
     X(PROBLEM_LOOK_AHEAD, "look-ahead") \
     X(PROBLEM_NO_CONSUMER, "no-consumer") \
     X(PROBLEM_GROWING, "growing") \

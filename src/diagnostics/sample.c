@@ -84,10 +84,13 @@ read_subscriptions(struct queue_sample *f, const struct state *s, const struct q
     const struct subscription *sub =
         q->subscription_count > 0 ? subscription_first_of(s, slice_from_text(q->name))
                                   : NULL;
-    f->is_paused = false;
+    f->is_paused = f->has_suspended_binding = false;
     f->lag = f->missed = 0;
     for (; sub != NULL; sub = subscription_next_of(sub)) {
-        f->is_paused = f->is_paused || sub->fields.position.is_paused;
+        if (sub->fields.position.is_suspended)
+            f->has_suspended_binding = true;
+        else if (sub->fields.position.is_paused)
+            f->is_paused = true;
         f->lag += subscription_lag(sub);
         f->missed += sub->fields.position.missed;
     }
@@ -127,6 +130,7 @@ sample_read_queue(struct queue_sample *f,
     f->is_subscription = q->is_dedicated;
     f->is_subscription_dlq = queue_of_dlq(s, q) != NULL;
     f->is_delivery_paused = q->is_paused;
+    f->has_suspended_target = queue_dead_target_is_suspended(q);
     f->dedup_ids = q->dedups.count;
     read_failures(f, q, now_ms);
     read_tasks(f, q, now_ms);

@@ -84,6 +84,9 @@ struct queue_sample {
     uint64_t delivered_ms;     /* No message has been delivered since this time. */
     /* The last time at which the subscription had no lag behind its topic. */
     uint64_t caught_up_ms;
+    /* True if a subscription, or dead-letter-queue, is suspended (broker/grants.h). */
+    bool has_suspended_binding;
+    bool has_suspended_target;
     uint64_t advanced_ms; /* When the move or import last made progress. */
     /* The time of an earlier scan, one to two minutes ago. It is used to detect a
      * growing backlog. */

@@ -51,6 +51,8 @@ subscription_put(struct json_writer *w,
     json_put_text(w, "subscription", f->queue);
     json_put_string(w, "topic", name_plain_text(sub->topic->name));
     json_put_string(w, "state", subscription_state_name(sub));
+    if (sub->fields.grantor.size > 0)
+        json_put_text(w, "grantor", sub->fields.grantor);
     subscription_put_options(w, &f->options, policy_bytes);
     json_put_u64(w, "lag", subscription_lag(sub));
     json_put_u64(w, "missed", f->position.missed);

@@ -17,7 +17,7 @@ metadata_is_valid(struct slice map)
             return false;
         previous = entry;
     }
-    return reader_done(&r) && map.size <= METADATA_BYTES;
+    return reader_done(&r) && map.size <= METADATA_BYTES + METADATA_GRANT_BYTES;
 }
 
 /* Returns the start of a map, up to its first tag. */

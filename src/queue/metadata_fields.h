@@ -41,6 +41,12 @@
 /* A topic that an AMQP link has created on first use has this attribute. Only such a topic is
  * deleted after delete-unused-secs. */
 #define METADATA_AUTO_CREATED     "autoCreated"
+/* A queue whose dead-letter-queue has a grantor (broker/grants.h) has one of these two attributes,
+ * with the grantor as its value. Only the broker sets them, and it may exceed METADATA_BYTES by
+ * METADATA_GRANT_BYTES to do so. */
+#define METADATA_GRANTOR          "deadLetterGrantor"
+#define METADATA_DENIED_GRANTOR   "deadLetterDeniedGrantor"
+#define METADATA_GRANT_BYTES      256
 
 enum metadata_kind {
     METADATA_ATTRIBUTE,
@@ -156,6 +162,22 @@ metadata_attribute(struct slice map, const char *name)
     struct slice value;
     (void)metadata_find(map, METADATA_ATTRIBUTE, slice_from_text(name), &value);
     return value;
+}
+
+/* The permission behind a queue's dead-letter-queue setting. */
+struct dead_grant {
+    struct slice grantor; /* Empty if there is none. */
+    bool is_suspended;
+};
+
+/* Returns the grant in a queue's map. The grantor borrows from the map. */
+static inline struct dead_grant
+metadata_dead_grant(struct slice map)
+{
+    struct slice denied = metadata_attribute(map, METADATA_DENIED_GRANTOR);
+    if (denied.size > 0)
+        return (struct dead_grant){denied, true};
+    return (struct dead_grant){metadata_attribute(map, METADATA_GRANTOR), false};
 }
 
 /* Returns true if valid UTF-8 text has at most max_length characters and no control character. */

@@ -161,7 +161,9 @@ record_subscription_is_valid(enum record_type type,
         return false;
     if (type == RECORD_SUBSCRIPTION_DELETE)
         return true;
-    if ((position->is_paused && !position->is_behind) || !is_cursor(position->cursor))
+    if ((position->is_paused && !position->is_behind) ||
+        (position->is_suspended && !position->is_paused) ||
+        !is_cursor(position->cursor))
         return false;
     return type == RECORD_SUBSCRIPTION_SEEK ||
            (fields->slot < LIMIT_SUBSCRIPTIONS &&
@@ -170,6 +172,7 @@ record_subscription_is_valid(enum record_type type,
             fields->account <= ACCOUNT_ID_MAX &&
             fields->cost_bytes <= LIMIT_SUBSCRIPTIONS_BYTES &&
             (fields->owner.size == 0 || record_is_access_id(fields->owner)) &&
+            (fields->grantor.size == 0 || record_is_access_id(fields->grantor)) &&
             options_are_valid(&fields->options));
 }
 

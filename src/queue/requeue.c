@@ -241,7 +241,8 @@ message_dead_letter(struct state *s,
                     struct requeue *how)
 {
     const struct queue *q = m->queue;
-    struct queue *to = queue_dead_target(s, q);
+    struct queue *to =
+        queue_dead_target_is_suspended(q) ? NULL : queue_dead_target(s, q);
     enum setting_id policy =
         reason == DEAD_ATTEMPTS ? SETTING_ON_EXHAUSTED : SETTING_ON_REJECT;
     bool is_discarded = reason != DEAD_MOVED && reason != DEAD_DAMAGED &&

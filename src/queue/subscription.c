@@ -184,6 +184,8 @@ const char *
 subscription_state_name(const struct subscription *sub)
 {
     const struct subscription_position *position = &sub->fields.position;
+    if (position->is_suspended)
+        return "suspended";
     return position->is_paused ? "paused" : position->is_behind ? "behind" : "live";
 }
 
@@ -216,7 +218,7 @@ subscription_new(struct state *s,
     const struct subscription_options *options = &fields->options;
     size_t texts_bytes = fields->queue.size + fields->owner.size +
                          options->filter.size + options->fallback.size +
-                         options->notes.size + 5;
+                         options->notes.size + fields->grantor.size + 6;
     struct subscription *sub = mem_calloc(1, sizeof *sub + texts_bytes);
     char *at = sub->texts;
     sub->topic = topic;
@@ -224,6 +226,7 @@ subscription_new(struct state *s,
     sub->fields = *fields;
     sub->fields.queue = copy_text(&at, fields->queue);
     sub->fields.owner = copy_text(&at, fields->owner);
+    sub->fields.grantor = copy_text(&at, fields->grantor);
     sub->fields.options.filter = copy_text(&at, options->filter);
     sub->fields.options.fallback = copy_text(&at, options->fallback);
     sub->fields.options.notes = copy_text(&at, options->notes);
@@ -501,6 +504,8 @@ subscriptions_find_fault(const struct state *s)
 
 /* --- Encoding --- */
 
+#define STATE_WAS_SUSPENDED 4 /* A flag in the byte with the state. */
+
 static void
 put_text(struct bytes *out, struct slice text)
 {
@@ -524,7 +529,9 @@ subscription_encode(struct bytes *out,
     put_text(out, fields->queue);
     if (type == RECORD_SUBSCRIPTION_DELETE)
         return;
-    bytes_put_u8(out, (uint8_t)(position->is_behind + position->is_paused));
+    bytes_put_u8(out, (uint8_t)(position->is_behind + position->is_paused +
+                                position->is_suspended +
+                                (position->was_suspended ? STATE_WAS_SUSPENDED : 0)));
     cursor_encode(out, position->cursor);
     bytes_put_u64(out, position->from_ms);
     bytes_put_u64(out, position->missed);
@@ -541,18 +548,22 @@ subscription_encode(struct bytes *out,
     put_text(out, options->filter);
     put_text(out, options->fallback);
     put_text(out, options->notes);
+    put_text(out, fields->grantor);
 }
 
 static void
 get_position(struct reader *r, struct subscription_position *position)
 {
     uint8_t state = read_u8(r);
+    position->was_suspended = (state & STATE_WAS_SUSPENDED) != 0;
+    state &= (uint8_t)~STATE_WAS_SUSPENDED;
     position->is_behind = state >= 1;
-    position->is_paused = state == 2;
+    position->is_paused = state >= 2;
+    position->is_suspended = state == 3;
     position->cursor = cursor_decode(r);
     position->from_ms = read_u64(r);
     position->missed = read_u64(r);
-    if (state > 2)
+    if (state > 3)
         r->bad = true;
 }
 
@@ -572,6 +583,7 @@ get_definition(struct reader *r, struct subscription_fields *fields)
     options->filter = get_text(r);
     options->fallback = get_text(r);
     options->notes = get_text(r);
+    fields->grantor = get_text(r);
     if (outlives_queue > 1)
         r->bad = true;
 }

@@ -124,7 +124,7 @@ uint64_t subscription_lag(const struct subscription *sub);
  * subscriptions need the archive, or TOPIC_NOT_NEEDED if there are none. The position is the
  * start of a segment or the end of the archive. O(subscriptions of the topic). */
 uint64_t topic_needed_from(const struct topic *t);
-/* Returns "live", "behind" or "paused". */
+/* Returns "live", "behind", "paused" or "suspended". */
 const char *subscription_state_name(const struct subscription *sub);
 /* Returns "native", "raw" or "sns". */
 const char *delivery_form_name(enum delivery_form form);

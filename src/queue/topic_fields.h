@@ -19,6 +19,11 @@ struct cursor {
 struct subscription_position {
     /* True if the subscription is paused. is_behind is then also true. */
     bool is_paused;
+    /* True if the pause is due to a lost permission, and ends when that returns (broker/grants.h). */
+    bool is_suspended;
+    /* If is_behind, true if the lag includes a suspension. A topic without an archive then keeps
+     * the messages in its overflow (broker/overflow.h). */
+    bool was_suspended;
     /* True if the subscription gets its messages from the archive and ignores new
      * publishes. */
     bool is_behind;
@@ -59,6 +64,8 @@ struct subscription_fields {
     /* The id of the tenant whose max-queues quota the subscription counts against
      * (queue/tenant.h), or empty. */
     struct slice owner;
+    /* The id of the access key whose permissions the subscription needs (broker/grants.h), or empty. */
+    struct slice grantor;
     uint64_t account; /* The account that is charged cost_bytes (queue/account.h). */
     /* The memory that the subscription uses with its compiled filter, as the leader
      * measured it. */

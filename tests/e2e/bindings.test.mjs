@@ -208,6 +208,91 @@ test("L4 a delegate cannot take control of a dedicated queue through a topic of 
   ]) assert.equal(await codeOf(delegate, { ...request, name: "lent" }), DENIED, request.cmd);
 });
 
+test("pub --topic publishes to the topic, and pub and msg add report a duplicate", async () => {
+  const [topic] = await withTwoTopics("told");
+  await run(`queue create ${topic}`);
+  const env = { HOLDFAST_ACCESS_KEY: `teller:${(await run("key create teller --allow *:publish,inspect")).secret}` };
+  const ctl = (line) => holdfastctl([...line.split(" "), "--url", t.url("demo"), "--ca", t.cluster.info.ca], env);
+  const pub = `pub --topic ${topic} hello --subject a/b --dedup-id once`;
+  const first = await ctl(pub);
+  assert.deepEqual([first.code, first.err], [0, ""]);
+  assert.deepEqual((await t.consume("told", 1)).map((m) => [m.body, m.topic]), [["hello", "a/b"]]);
+  assert.match((await ctl(pub)).err, /duplicate/);
+  assert.deepEqual(JSON.parse((await ctl(`${pub} --json`)).out), { id: first.out.trim(), status: "Success.", duplicate: true });
+  assert.equal((await ctl(`${pub} --queue told`)).code, 2);
+  for (const isDuplicate of [false, true]) assert.equal(/duplicate/.test((await t.ctl("msg add x --queue told --dedup-id twice")).out), isDuplicate);
+});
+
+const isReportedSuspended = async (queue) => (await run("problem list")).problems.some((p) => p.kind === "suspended" && p.queue === queue);
+
+test("a binding is suspended without loss while its key lacks a permission", async () => {
+  const topics = ["watched-a", "watched-b"];
+  await run("topic create watched-a");
+  await run("topic create watched-b archive-max-bytes=0");
+  await run("queue create watcher");
+  const bindAll = async (client) => {
+    for (const topic of topics) assert.equal(await codeOf(client, { cmd: "subscription bind", name: "watcher", topic }), 0);
+  };
+  const states = async () => (await run("subscription list --queue watcher")).subscriptions.map((s) => `${s.state} ${s.messages} ${s.missed}`);
+  const allow = (rules) => run("key set spy --allow", rules);
+  await bindAll(await withKey("spy", "watche*:manage"));
+  const [ofQueue, ofTopics] = [await withKey("half-1", "watcher:manage"), await withKey("half-2", "watched*:manage")];
+  for (const [revoke, restore] of [
+    [() => allow("watcher:manage"), () => allow("watche*:manage")],
+    [() => allow("watched*:manage"), async () => bindAll(await withKey("heir", "watche*:manage"))],
+    [() => run("key delete heir"), () => Promise.all(topics.map((topic) => run(`subscription resume watcher --topic ${topic}`)))],
+  ]) {
+    await revoke();
+    for (const topic of topics) await t.publish(topic, texts(topic));
+    await bindAll(ofQueue);
+    assert.equal(await codeOf(ofTopics, { cmd: "subscription resume", name: "watcher", topic: topics[0] }), DENIED);
+    assert.deepEqual(await states(), ["suspended 0 0", "suspended 0 0"]);
+    await until(() => isReportedSuspended("watcher"));
+    await restore();
+    assert.deepEqual(bodies(await t.consume("watcher", 2)), topics);
+  }
+});
+
+test("a pause outlasts the return of a permission, and a restore does not revive a revoked binding", async () => {
+  await run("topic create kept-news");
+  await run("queue create kept");
+  assert.equal(await codeOf(await withKey("keeper", "kept*:manage"), { cmd: "subscription bind", name: "kept", topic: "kept-news" }), 0);
+  const file = join(t.cluster.dir, "kept.backup");
+  await t.json("backup --queue kept", file);
+  for (const line of ["key set keeper --allow kept:manage", "subscription pause kept", "key set keeper --allow kept*:manage"]) await run(line);
+  assert.equal((await run("subscription show kept")).state, "paused");
+  for (const line of ["key delete keeper", "queue delete kept"]) await run(line);
+  await t.json("queue restore kept", file);
+  assert.equal((await run("subscription show kept")).state, "suspended");
+});
+
+test("dead letters stay in their queue while the key that set dead-letter-queue may not publish there", async () => {
+  for (const queue of ["leaky", "victim"]) await run(`queue create ${queue}`);
+  const key = await run("key create leaker --allow", "leaky:manage victim:publish");
+  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: "arn:aws:sqs:local:000000000000:victim", maxReceiveCount: 5 });
+  const set = { QueueUrl: "http://localhost/000000000000/leaky", Attributes: { RedrivePolicy, KmsMasterKeyId: "changes-the-metadata" } };
+  const response = await HttpConnection.once(t.cluster.info.nodes[0].sqs, sqsRequest({ id: "leaker", secret: key.secret }, "SetQueueAttributes", JSON.stringify(set)));
+  assert.equal(response.status, 200, response.text);
+  async function rejectOne() {
+    await t.publish("leaky", texts("x"));
+    await t.consume("leaky", 1, { ack: 0, requeue: false });
+    return [(await run("queue show leaky")).dead_letter, (await run("queue show victim")).messages];
+  }
+  await run("key set leaker --allow leaky:manage");
+  assert.deepEqual(await rejectOne(), [1, 0]);
+  await until(() => isReportedSuspended("leaky"));
+  await run("key set leaker --allow victim:publish");
+  assert.deepEqual(await rejectOne(), [1, 1]);
+  const file = join(t.cluster.dir, "leaky.backup");
+  await t.json("backup", file);
+  await run("key delete leaker");
+  assert.deepEqual(await rejectOne(), [2, 1]);
+  await t.json("queue restore leaky", file, "--as", "leaky-2");
+  assert.match((await t.ctl("queue show leaky-2")).out, /dead-letter-queue is suspended/);
+  await run("queue set leaky dead-letter-queue=victim");
+  assert.deepEqual(await rejectOne(), [2, 2]);
+});
+
 test("a subscription without a queue is reported, and a replay recovers its messages after the queue is created", async () => {
   await run("topic create early");
   const subscribe = { Action: "Subscribe", Protocol: "sqs", TopicArn: "arn:aws:sns:local:000000000000:early", Endpoint: "arn:aws:sqs:local:000000000000:late" };

@@ -11,6 +11,7 @@
 #include "admin/commands/topic.h"
 #include "auth/auth.h"
 #include "base/mem.h"
+#include "broker/grants.h"
 #include "broker/operate.h"
 #include "broker/retry.h"
 #include "broker/topics.h"
@@ -232,7 +233,8 @@ handle_create(struct command *command)
 /* Compares the subscription that a declare command requests with the subscription of
  * the existing queue q, and adds the differences to the reply. If q is not bound to the
  * requested topic, the reply reports the topic of q's first subscription as the actual
- * topic, or an empty name if q has no subscription. */
+ * topic, or an empty name if q has no subscription. The caller takes over a suspended
+ * subscription if it has the permissions. */
 static void
 compare_subscription(struct command *command,
                      struct json_writer *w,
@@ -248,6 +250,8 @@ compare_subscription(struct command *command,
         command_compare_option(
             command, w, "topic", command->options.topic,
             slice_from_text(sub != NULL ? name_plain_text(sub->topic->name) : ""));
+    } else {
+        (void)broker_adopt_binding(replica_broker(command->node->replica), &sub);
     }
     if (sub != NULL)
         command_compare_subscription(command, w, sub);

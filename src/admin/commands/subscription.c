@@ -12,6 +12,7 @@
 #include "admin/commands/topic.h"
 #include "base/text.h"
 #include "broker/dead_letters.h"
+#include "broker/grants.h"
 #include "broker/topics.h"
 
 #include <string.h>
@@ -324,6 +325,9 @@ describe(struct bytes *text,
     if (fallback.size > 0)
         bytes_printf(text, ", fallback queue %.*s", (int)fallback.size,
                      (const char *)fallback.data);
+    if (sub->fields.position.is_suspended)
+        bytes_printf(text, "; the key %s has lost its permission",
+                     (const char *)sub->fields.grantor.data);
     if (sub->queue == NULL)
         bytes_put_text(text, "; the queue does not exist");
 }
@@ -605,10 +609,12 @@ handle_subscription_bind(struct command *command)
     const char *name = command->args[0];
     const struct subscription *sub = find_pair(command, name, command->options.topic);
     struct bytes storage = {0};
-    if (sub != NULL && caller_has(command, ACCESS_ANY, name))
+    if (sub != NULL && caller_has(command, ACCESS_ANY, name)) {
+        (void)broker_adopt_binding(broker_of(command), &sub);
         reply_already_bound(command, sub);
-    else
+    } else {
         bind_queue(command, &storage);
+    }
     bytes_fini(&storage);
 }
 
@@ -640,6 +646,14 @@ handle_pause_or_resume(struct command *command)
     if (sub == NULL || !caller_require(command, ACCESS_TO_SET, sub->topic->name))
         return;
     bool is_pause = strcmp(command->argv[1], "pause") == 0;
+    if (!is_pause && !broker_adopt_binding(broker_of(command), &sub)) {
+        command_refuse(command, FAILURE_DENIED,
+                       "cannot resume %s: the key that bound it has lost its "
+                       "permission. To take it over, you also need manage or admin on "
+                       "the queue, and publish on any fallback queue",
+                       subscription_queue_name(sub));
+        return;
+    }
     broker_set_paused(broker_of(command), sub, is_pause);
     json_write_begin(&w, &command->json);
     put_row(command, &w, sub);
