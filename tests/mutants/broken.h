@@ -137,6 +137,8 @@ enum broken {
     BROKEN_MATCHES,
     BROKEN_PREDICATE,
     BROKEN_RESUME_LAG,
+    BROKEN_COPY_RETURNS,
+    BROKEN_GRANT,
 
     BROKEN_BACKLOG_SYNC, /* The paging mutants, which tests/sim/mutant.c describes. */
     BROKEN_REMOVAL,

@@ -15,6 +15,7 @@
 #include "sim.h"
 
 #define BOUND_PUBLISHES 2000
+#define BOUND_GRANTOR   "binder" /* The access key that creates some of the bindings. */
 #define BOUND_KEYS      4
 
 struct sim_client;

@@ -6,6 +6,7 @@
  *   binding-once     A queue gets no more copies than it is owed, and no deleted copy returns.
  *   binding-form     A copy has the delivery form of its subscription, and the id and envelope of that form.
  *   binding-order    An ordered queue delivers the messages of one topic and key in the order of the topic.
+ *   binding-grant    A subscription is paused while its access key is deleted (client_bindings.c).
  *   binding-drained  At the end, no queue has a message for its consumers, and no subscription is behind.
  *
  * A subscription that is behind applies its options when it reaches a message. If the operator changes or

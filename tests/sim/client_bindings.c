@@ -1,6 +1,10 @@
 /* Simulated clients of queues that are bound to topics (bindings.h). */
 #include "client.h"
 
+#include "broker/access.h"
+#include "broker/audit.h"
+#include "broker/grants.h"
+#include "broker/internal.h"
 #include "broker/task.h"
 #include "broker/topics.h"
 
@@ -138,6 +142,36 @@ has_archive(const struct queue *topic)
     return topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;
 }
 
+static bool
+has_grantor(const struct broker *b)
+{
+    return access_find(b->state, slice_from_text(BOUND_GRANTOR)) != NULL;
+}
+
+/* Creates the access key if it is missing, and otherwise deletes it. */
+static void
+toggle_grantor(struct broker *b)
+{
+    const struct record_access key = {.id = slice_from_text(BOUND_GRANTOR),
+                                      .secrets = {slice_from_text("secret")},
+                                      .rules = slice_from_text("*:manage,publish")};
+    uint64_t batch;
+    if (has_grantor(b))
+        (void)!broker_delete_access(b, key.id, &batch);
+    else
+        (void)!broker_set_access(b, &key, &batch);
+}
+
+static void
+check_grant(struct sim *s, const struct broker *b, const struct subscription *sub)
+{
+    if (sub != NULL && sub->fields.grantor.size > 0 && !has_grantor(b) &&
+        !sub->fields.position.is_paused &&
+        !timer_is_set(&leader_queue_of(sub->topic)->timers[TIMER_REVOKE]))
+        sim_violation(s, "binding-grant: %s still reads %s",
+                      subscription_queue_name(sub), sub->topic->name);
+}
+
 /* A subscription that starts in the past can repeat messages that its queue still has from an earlier
  * subscription. */
 static void
@@ -150,7 +184,11 @@ bind_queue(struct sim *s,
     struct slice name = slice_from_text(bound_name(queue));
     uint64_t from_ms =
         has_archive(topic) && sim_chance(s, 200) ? topic->topic->last_ms - 1000 : 0;
+    struct actor actor;
+    actor_set(&actor, ACTOR_KEY, VIA_SQS, slice_from_text(BOUND_GRANTOR));
+    broker_set_actor(b, has_grantor(b) && sim_chance(s, 500) ? &actor : NULL);
     unsigned code = broker_bind(b, topic, name, &options, from_ms);
+    broker_set_actor(b, NULL);
     if (code == FAILURE_TOPIC_FILTER || code == FAILURE_INTERNAL)
         sim_violation(
             s, "binding-filter: a valid subscription is rejected with the code %u",
@@ -180,7 +218,7 @@ change(struct sim *s,
         (void)!broker_set_subscription(b, sub, &options);
     else if (action == 2 && has_archive(sub->topic) && sub->queue != NULL)
         (void)!broker_start_task(b, sub->queue, &replay);
-    else if (has_archive(sub->topic))
+    else if (has_archive(sub->topic) && broker_adopt_binding(b, &sub))
         broker_set_paused(b, sub, action <= 6);
 }
 
@@ -218,6 +256,9 @@ operate(struct sim *s, struct sim_node *n)
     const struct subscription *sub =
         subscription_find(topic, slice_from_text(bound_name(queue)));
     bool is_missing = find(n, bound_name(queue)) == NULL;
+    check_grant(s, b, sub);
+    if (sim_chance(s, has_grantor(b) ? 30 : 200))
+        toggle_grantor(b);
     if (is_missing && sim_chance(s, 200))
         create_queue(n, queue);
     else if (sub == NULL)
@@ -237,10 +278,14 @@ operate(struct sim *s, struct sim_node *n)
 static void
 resume_all(struct sim_node *n)
 {
+    if (!has_grantor(replica_broker(n->replica)))
+        toggle_grantor(replica_broker(n->replica));
     for (enum bound_topic name = 0; name < BOUND_TOPICS; name++) {
         const struct topic *t = find(n, bound_topic_name(name))->topic;
         for (uint32_t i = 0; i < t->subscription_count; i++)
-            broker_set_paused(replica_broker(n->replica), t->subscriptions[i], false);
+            if (!t->subscriptions[i]->fields.position.is_suspended)
+                broker_set_paused(replica_broker(n->replica), t->subscriptions[i],
+                                  false);
     }
 }
 

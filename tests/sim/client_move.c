@@ -11,6 +11,7 @@
 #include "broker/api.h"
 #include "broker/fence.h"
 #include "broker/internal.h"
+#include "checker.h"
 #include "client.h"
 #include "mutant.h"
 #include "segments.h"
@@ -285,6 +286,11 @@ __wrap_fence_postpones(struct broker *b, struct timer *timer)
 void
 __wrap_api_handle(struct broker *b, struct api_request *request)
 {
+    if (request->operation == API_DELETE && checker_world()->bound != NULL &&
+        mutant_breaks(BROKEN_COPY_RETURNS)) {
+        api_reply(b, request, BATCH_NONE);
+        return;
+    }
     struct queue *q = mutant_breaks(BROKEN_FENCE_SEND) && request->operation == API_SEND
                           ? state_queue_by_name(
                                 b->state, slice_of(request->queue, request->queue_size))

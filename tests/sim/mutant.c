@@ -395,6 +395,12 @@ static const struct mutant mutants[] = {
     {.name = "resume-skips-lag",
      .what = "a bound queue does not catch up after a pause",
      .broken = BROKEN_RESUME_LAG},
+    {.name = "deleted-copy-returns",
+     .what = "a delete from a bound queue is confirmed, but the copy remains",
+     .broken = BROKEN_COPY_RETURNS},
+    {.name = "binding-outlives-key",
+     .what = "a binding is not suspended when its access key is deleted",
+     .broken = BROKEN_GRANT},
     /* The mutants of accounts and of the limits of dead-letter queues. */
     {.name = "account-rollback",
      .what = "a rollback refunds an archived message to the wrong account",

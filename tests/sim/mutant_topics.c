@@ -2,6 +2,7 @@
  * states cannot detect it and checker_topics.c must. mutant_wrap.c explains the
  * wrapping. */
 #include "broker/backfill.h"
+#include "broker/grants.h"
 #include "broker/internal.h"
 #include "broker/overflow.h"
 #include "broker/topics.h"
@@ -144,6 +145,14 @@ __wrap_subscription_move(struct broker *b,
         !position->is_paused && mutant_breaks(BROKEN_RESUME_LAG))
         changed.cursor = sub->topic->topic->end;
     __real_subscription_move(b, sub, &changed, is_sync);
+}
+
+WRAPPED(grants_enforce);
+
+bool
+__wrap_grants_enforce(struct broker *b, const struct queue *q)
+{
+    return mutant_breaks(BROKEN_GRANT) || __real_grants_enforce(b, q);
 }
 
 WRAPPED(overflow_archive_max_bytes);
