@@ -88,7 +88,7 @@ def publish(client: holdfast.Client) -> None:
         for n, result in enumerate(results):
             report(n, result)
         return
-    futures: list[Future[str]] = []
+    futures: list[Future[holdfast.MessageId]] = []
     for n, body in enumerate(bodies):
         try:
             if "timeout" in args:  # the contract's timeout excludes the wait for a free slot
