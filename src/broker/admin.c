@@ -518,6 +518,7 @@ run_bulk(struct broker *b,
         return st == ST_CORRUPT ? ST_INVALID : st;
     r->reply.number = result.count;
     r->reply.has_more = result.has_more;
+    r->reply.lag = result.lag;
     r->reply.id = result.seen;
     *ret_required_batch = result.batch;
     return ST_OK;

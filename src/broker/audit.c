@@ -220,6 +220,8 @@ audit_subscription(struct broker *b,
     begin_subscription(b, &d, action, sub);
     if (action == EVENT_PAUSE && sub->fields.position.is_suspended)
         json_put_text(&d.w, "denied_key", sub->fields.grantor);
+    if (action == EVENT_SUBSCRIPTION_DELETE)
+        put_unless_zero(&d, "lag", subscription_lag(sub));
     if (action == EVENT_FILTER)
         put_options(&d, &sub->fields.options);
     finish(b, &d);
@@ -237,6 +239,7 @@ audit_deletion(struct broker *b, const struct queue *q)
               q);
         json_put_u64(&d.w, "messages", q->counts.messages);
     }
+    put_unless_zero(&d, "lag", queue_lag(b->state, q));
     finish(b, &d);
 }
 

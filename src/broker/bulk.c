@@ -26,6 +26,7 @@
 #include "queue/bulk.h"
 #include "queue/message_history.h"
 #include "queue/record_check.h"
+#include "queue/subscription.h"
 
 #include <assert.h>
 #include <string.h>
@@ -396,6 +397,24 @@ begins_complete_purge(const struct bulk *bulk)
            bulk->reasons == 0 && bulk->before_ms == 0;
 }
 
+static void
+count_lag(const struct broker *b,
+          const struct queue *q,
+          const struct bulk *bulk,
+          struct bulk_result *result)
+{
+    if ((bulk->states & BULK_STATE_WAITING) == 0)
+        return;
+    const struct subscription *sub =
+        subscription_first_of(b->state, slice_from_text(q->name));
+    for (; sub != NULL; sub = subscription_next_of(sub)) {
+        if (begins_complete_purge(bulk) && !sub->fields.position.is_paused)
+            result->skipped += subscription_lag(sub);
+        else
+            result->lag += subscription_lag(sub);
+    }
+}
+
 enum status
 bulk_execute(struct broker *b,
              struct leader_queue *lq,
@@ -419,6 +438,7 @@ bulk_execute(struct broker *b,
     enum status status = run_step(b, &range, bulk, is_dry, &result);
     if (status != ST_OK)
         return status;
+    count_lag(b, lq->queue, bulk, &result);
     /* Most of a subscription's backlog is in the archive. Skip that part too, because
      * it would refill the subscription. */
     if (lq->queue->subscription_count > 0 && !is_dry && begins_complete_purge(bulk))

@@ -16,6 +16,7 @@
 #include "queue/bulk.h"
 #include "queue/dedup.h"
 #include "queue/metadata_fields.h"
+#include "queue/subscription.h"
 #include "queue/topic.h"
 
 #include <assert.h>

@@ -37,6 +37,10 @@ struct bulk {
 
 struct bulk_result {
     uint64_t count; /* The messages affected, or matched in a dry run. */
+    /* For a purge of waiting messages, the parts of the queue's lag (queue/subscription.h) that
+     * the step has skipped and that remain. */
+    uint64_t skipped;
+    uint64_t lag;
     /* True if the step stopped before the end of the id range. To continue, run another
      * step with bulk.after set to this result's `seen`. */
     bool has_more;

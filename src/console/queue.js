@@ -55,12 +55,13 @@ function pauseButton({ queue: name, paused }) {
 
 function purgeHandler({ queue, paged_messages }) {
   return action(async () => {
-    const { purged: total } = await runCommand("msg/purge", { queue, "dry-run": true });
+    const dry = await runCommand("msg/purge", { queue, "dry-run": true });
+    const total = dry.purged + (dry.skipped ?? 0);
     if (total === 0) return showToast("There are no ready, retrying or delayed messages to delete.");
     // Limit the purge to the current number of messages, so that it spares those that arrive while the dialog is open.
     // Omit the limit if messages are paged out to disk, because the server would have to read each of them instead of
-    // deleting whole files.
-    const limit = paged_messages > 0 ? undefined : total;
+    // deleting whole files. A purge with a limit would also leave a subscription's lag.
+    const limit = paged_messages > 0 || dry.skipped ? undefined : total;
     confirmAction({
       title: `Delete ${count(total, "message")} from ${queue}?`,
       text: [
@@ -70,8 +71,8 @@ function purgeHandler({ queue, paged_messages }) {
       ],
       verb: `Delete ${number(total)}`,
       async work() {
-        const { purged } = await runCommand("msg/purge", { queue, count: limit });
-        return `Deleted ${number(purged)}.`;
+        const { purged, skipped = 0, remaining_archived: lag } = await runCommand("msg/purge", { queue, count: limit });
+        return `Deleted ${number(purged + skipped)}.${lag ? ` A lag of ${number(lag)} remains.` : ""}`;
       },
     });
   });

@@ -160,6 +160,20 @@ subscription_lag(const struct subscription *sub)
 }
 
 uint64_t
+queue_lag(const struct state *s, const struct queue *q)
+{
+    uint64_t lag = 0;
+    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++)
+        lag += subscription_lag(q->topic->subscriptions[i]);
+    if (q->subscription_count == 0)
+        return lag;
+    const struct subscription *sub = subscription_first_of(s, slice_from_text(q->name));
+    for (; sub != NULL; sub = subscription_next_of(sub))
+        lag += subscription_lag(sub);
+    return lag;
+}
+
+uint64_t
 topic_needed_from(const struct topic *t)
 {
     uint64_t from = TOPIC_NOT_NEEDED;

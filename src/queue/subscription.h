@@ -87,6 +87,8 @@ struct subscription *subscription_of_task(const struct state *s,
 /* Returns true if q is a dedicated queue that has subscriptions, all of which are paused. Such a
  * queue may not run tasks. */
 bool queue_is_suspended(const struct state *s, const struct queue *q);
+/* Returns the total subscription_lag() of the subscriptions of the queue or topic q. */
+uint64_t queue_lag(const struct state *s, const struct queue *q);
 /* Returns the dedicated queue whose dead-letter queue is q, or NULL if there is none. */
 struct queue *queue_of_dlq(const struct state *s, const struct queue *q);
 

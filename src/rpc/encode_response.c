@@ -136,6 +136,8 @@ code_admin_reply(struct codec *c, struct reply *r, struct admin_fields *admin)
     CODE(c, r->has_more);
     CODE(c, r->is_detailed);
     CODE_UP_TO(c, r->row_count, r->shape == REPLY_MESSAGE ? 1 : UINT32_MAX);
+    if (r->shape == REPLY_BULK)
+        CODE(c, r->lag);
     if (r->shape == REPLY_LIVESTATS)
         code_numbers(c, r->live, STATS_COLUMNS);
     if (CODE_ARRAY(c, r->rows, r->row_count))

@@ -524,6 +524,7 @@ struct reply {
      * the queue's memory use. */
     uint64_t *config;
     struct history_report *history_report; /* For REPLY_MESSAGE_HISTORY. Owned. */
+    uint64_t lag; /* For REPLY_BULK, the messages that a purge has left in archives. */
     /* For REPLY_BULK, and for a REPLY_LIST with is_detailed set, true if more messages
      * may match after the message `id`. A REPLY_BULK also has the number of affected
      * messages in `number`. */

@@ -20,6 +20,8 @@ struct bulk_job {
     struct bulk bulk;
     struct bulk_result result; /* The result of the last step. */
     uint64_t done;
+    uint64_t skipped; /* These two are from the result of the first step. */
+    uint64_t lag;
     uint32_t records;
     /* How many more messages --count allows. Ignored if is_all is set. */
     uint32_t left;
@@ -126,10 +128,21 @@ reply(struct command *command, const struct bulk_job *job)
     json_put_u64(&w, verb, job->done);
     json_put_u64(&w, "records", job->records);
     json_put_bool(&w, "dry_run", job->is_dry);
-    json_object_end(&w);
     bytes_printf(&command->text, "%s%s: %llu message%s in queue %s",
                  job->is_dry ? "would be " : "", verb, (unsigned long long)job->done,
                  job->done == 1 ? "" : "s", job->queue);
+    if (job->skipped > 0) {
+        json_put_u64(&w, "skipped", job->skipped);
+        bytes_printf(&command->text, ", and %llu not yet read from a topic's archive",
+                     (unsigned long long)job->skipped);
+    }
+    if (job->lag > 0) {
+        json_put_u64(&w, "remaining_archived", job->lag);
+        bytes_printf(&command->text,
+                     "; remaining: %llu not yet read from a topic's archive",
+                     (unsigned long long)job->lag);
+    }
+    json_object_end(&w);
     command_done(command);
 }
 
@@ -141,6 +154,10 @@ step_done_cb(struct command *command)
 {
     struct bulk_job *job = command->job;
     const struct bulk_result *result = &job->result;
+    if (!job->bulk.has_after) {
+        job->skipped = result->skipped;
+        job->lag = result->lag;
+    }
     job->done += result->count;
     job->records += result->count > 0;
     job->left -= (uint32_t)result->count;

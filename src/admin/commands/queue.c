@@ -270,10 +270,15 @@ handle_delete(struct command *command)
     if ((topic == NULL || !caller_has(command, ACCESS_ADMIN, topic)) &&
         !caller_require(command, ACCESS_ADMIN, stored))
         return;
+    const struct state *s = replica_state(command->node->replica);
+    const struct queue *dlq = dead_letters_queue(s, q);
+    uint64_t messages = q->counts.messages + (dlq == NULL ? 0 : dlq->counts.messages);
+    uint64_t lag = queue_lag(s, q);
     enum status st = broker_delete_queue(replica_broker(command->node->replica),
                                          slice_from_text(stored), &batch);
     if (st == ST_OK) {
         bytes_printf(&command->text, "%s %s is deleted", command_kind_name(kind), name);
+        command_put_deleted(command, messages, lag);
         command_wait_batch(command, batch);
     } else if (st == ST_CONFLICT) {
         command_refuse(command, FAILURE_IN_USE,

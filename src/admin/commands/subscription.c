@@ -10,6 +10,7 @@
 #include "admin/commands/table.h"
 #include "admin/commands/task.h"
 #include "admin/commands/topic.h"
+#include "base/plural.h"
 #include "base/text.h"
 #include "broker/dead_letters.h"
 #include "broker/grants.h"
@@ -631,8 +632,28 @@ handle_subscription_unbind(struct command *command)
         return;
     bytes_printf(&command->text, "queue %s is unbound from topic %s",
                  subscription_queue_name(sub), topic_name_of(sub));
+    command_put_deleted(command, 0, subscription_lag(sub));
     broker_unbind(broker_of(command), sub);
     command_reply(command);
+}
+
+void
+command_put_deleted(struct command *command, uint64_t messages, uint64_t lag)
+{
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_u64(&w, "messages", messages);
+    json_put_u64(&w, "lag", lag);
+    json_object_end(&w);
+    if (messages > 0)
+        bytes_printf(&command->text, " with %llu message%s",
+                     (unsigned long long)messages, plural(messages));
+    if (lag > 0)
+        bytes_printf(
+            &command->text,
+            "; not delivered: %llu message%s not yet read from a topic's archive",
+            (unsigned long long)lag, plural(lag));
 }
 
 /* Pauses or resumes a subscription. Both require a permission on the topic, because the

@@ -55,4 +55,8 @@ void command_reply_show(struct command *command,
                         const struct queue *q,
                         const struct subscription *only);
 
+/* Completes the reply of a deletion with the number of deleted messages, and with the lag that
+ * the deleted subscriptions had. */
+void command_put_deleted(struct command *command, uint64_t messages, uint64_t lag);
+
 #endif

@@ -24,6 +24,7 @@ struct bulk {
     uint64_t left; /* How many more messages --count allows, or 0 for no limit. */
     uint64_t count;
     uint64_t records;
+    uint64_t lag; /* The messages that a purge has left in archives. */
 };
 
 /* Requests one step of the bulk operation. The step starts after the message whose id
@@ -58,9 +59,14 @@ reply(const struct bulk *b)
     json_put_u64(&w, b->done, b->count);
     json_put_u64(&w, "records", b->records);
     json_put_bool(&w, "dry_run", b->o->is_dry_run);
-    json_object_end(&w);
     bytes_printf(&text, "%s%s: %llu message%s", b->o->is_dry_run ? "would be " : "",
                  b->done, (unsigned long long)b->count, plural(b->count));
+    if (b->lag > 0) {
+        json_put_u64(&w, "remaining_archived", b->lag);
+        bytes_printf(&text, "; remaining: %llu not yet read from a topic's archive",
+                     (unsigned long long)b->lag);
+    }
+    json_object_end(&w);
     ctl_reply(b->o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
@@ -86,6 +92,7 @@ run_steps(struct bulk *b, struct admin *a)
             last[seen.size] = '\0';
         }
         b->count += count;
+        b->lag = reply_u64(&a->fields, "lag");
         b->records += count > 0;
         if (b->left != 0) {
             has_more = has_more && count < b->left;
@@ -210,7 +217,7 @@ count_via_node(const struct options *o,
         code = control_print(o, &a);
     } else if (json_parse(&parsed, slice_of(a.json.data, a.json.size)) ==
                JSON_IS_OBJECT) {
-        *ret_count = reply_u64(&parsed, "purged");
+        *ret_count = reply_u64(&parsed, "purged") + reply_u64(&parsed, "skipped");
         bytes_put_text(name, "the queue ");
         bytes_put_slice(name, reply_text(&parsed, "queue"));
     }

@@ -259,6 +259,8 @@ static void
 put_bulk(const struct reply *reply, struct bytes *out)
 {
     put_number_field(out, SUCCESS ",\"count\":", reply->number);
+    if (reply->lag > 0)
+        put_number_field(out, ",\"lag\":", reply->lag);
     put_rest(reply, out);
 }
 
