@@ -281,7 +281,8 @@ expiry_delete_unused(struct broker *b, struct leader_queue *lq)
     if (q->topic != NULL && q->topic->subscription_count > 0)
         lq->used_ms = b->clock.time_ms;
     if (q->counts.messages > 0 || q->session_order.count > 0 ||
-        !list_is_empty(&lq->clients) || lq->poll_count > 0)
+        !list_is_empty(&lq->clients) || lq->poll_count > 0 ||
+        queue_lag(b->state, q) > 0)
         lq->used_ms = b->clock.time_ms;
     return lq->used_ms < before_ms(b, q, SETTING_DELETE_UNUSED_SECS) &&
            !queue_is_dead_target(b->state, q) &&

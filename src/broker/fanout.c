@@ -405,6 +405,41 @@ fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count)
     return dropped_bytes;
 }
 
+/* Returns the archive position of the first message that a subscription has yet to read and that its
+ * queue would still retain, or TOPIC_NOT_NEEDED. A JMS subscriber cannot retain messages forever,
+ * because any consumer can create one. */
+static uint64_t
+retained_from(const struct broker *b, const struct topic *t)
+{
+    uint64_t from = TOPIC_NOT_NEEDED;
+    work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        if (!sub->fields.position.is_behind || sub->queue == NULL)
+            continue;
+        uint64_t keep_ms = 1000 * sub->queue->settings[SETTING_RETENTION_SECS];
+        if (keep_ms == 0 && name_is_subscriber(sub->fields.queue))
+            continue;
+        struct cursor oldest =
+            topic_seek(t, keep_ms == 0 ? 0 : excess_u64(b->clock.time_ms, keep_ms));
+        from = min_u64(from,
+                       max_u64(oldest.position, sub->fields.position.cursor.position));
+    }
+    return from;
+}
+
+/* Returns the archive position before which the messages are too old to keep. */
+static uint64_t
+expired_before(const struct broker *b, const struct queue *q)
+{
+    const struct topic *t = q->topic;
+    uint64_t from_ms =
+        excess_u64(b->clock.time_ms, DAY_MS * q->settings[SETTING_ARCHIVE_DAYS]);
+    if (t->first == t->count || t->segments[t->first].last_ms >= from_ms)
+        return 0;
+    return min_u64(topic_seek(t, from_ms).position, retained_from(b, t));
+}
+
 void
 fanout_trim(struct broker *b, struct leader_queue *lq)
 {
@@ -416,14 +451,13 @@ fanout_trim(struct broker *b, struct leader_queue *lq)
     /* overflow_trim() limits the size of an overflow. */
     uint64_t max_bytes =
         is_overflow ? UINT64_MAX : q->settings[SETTING_ARCHIVE_MAX_BYTES];
-    uint64_t needed_from = is_overflow ? overflow_needed_from(q) : 0;
+    uint64_t needed_from =
+        max_u64(is_overflow ? overflow_needed_from(q) : 0, expired_before(b, q));
     uint32_t count = 0;
     for (; count < t->count - t->first && count < LIMIT_BULK_MESSAGES; count++) {
         const struct archive_segment *segment = &t->segments[t->first + count];
         if (t->end.position - segment->start.position <= max_bytes &&
-            segment->start.position + segment->size_bytes > needed_from &&
-            segment->last_ms + DAY_MS * q->settings[SETTING_ARCHIVE_DAYS] >=
-                b->clock.time_ms)
+            segment->start.position + segment->size_bytes > needed_from)
             break;
     }
     if (count > 0)

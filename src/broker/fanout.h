@@ -44,7 +44,8 @@ void fanout_publish(struct broker *b,
  * count is 1 to LIMIT_BULK_MESSAGES. */
 uint64_t fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count);
 /* Drops the segments that exceed archive-days or archive-max-bytes, and those of an overflow
- * (broker/overflow.h) that all subscribers have read. */
+ * (broker/overflow.h) that all subscribers have read. A segment outlasts archive-days while a
+ * subscription has yet to read it, unless the retention of that queue has also ended. */
 void fanout_trim(struct broker *b, struct leader_queue *lq);
 
 /* Returns the shortest retention-secs of the queues that will receive a message, or 0 if none of

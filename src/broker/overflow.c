@@ -38,8 +38,7 @@ overflow_needed_from(const struct queue *topic)
     uint64_t from = TOPIC_NOT_NEEDED;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
-        if (sub->fields.position.is_behind &&
-            (overflow_serves(sub) || sub->fields.position.was_suspended))
+        if (sub->fields.position.is_behind)
             from = min_u64(from, sub->fields.position.cursor.position);
     }
     return from;
@@ -83,7 +82,15 @@ is_reading(const struct broker *b, const struct subscription *sub)
             subscription_may_catch_up(b, sub));
 }
 
-/* Returns the size of the topic's oldest segments that no reading subscriber needs. */
+static bool
+is_abandoned(const struct broker *b, const struct subscription *sub)
+{
+    return sub->queue == NULL ||
+           (name_is_subscriber(sub->fields.queue) &&
+            (sub->fields.position.is_paused || !is_reading(b, sub)));
+}
+
+/* Returns the size of the topic's oldest segments that only abandoned subscriptions need. */
 static uint64_t
 abandoned_bytes(const struct broker *b, const struct queue *topic)
 {
@@ -91,8 +98,7 @@ abandoned_bytes(const struct broker *b, const struct queue *topic)
     uint64_t from = t->end.position;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
-        if (sub->fields.position.is_behind && !sub->fields.position.is_paused &&
-            sub->queue != NULL && is_reading(b, sub))
+        if (sub->fields.position.is_behind && !is_abandoned(b, sub))
             from = min_u64(from, sub->fields.position.cursor.position);
     }
     if (from == t->end.position)

@@ -8,7 +8,10 @@
  * A subscriber that still reads never loses a message for lack of space: publishes are rejected
  * instead (broker/disk_space.h). The segments that only other subscribers need are abandoned. Those
  * of all topics share a quarter of the disk. Beyond that, their subscribers miss the oldest messages,
- * which are counted and reported (broker/backfill.h). */
+ * which are counted and reported (broker/backfill.h).
+ *
+ * Any other subscription uses the overflow from a pause until it has caught up, and is not abandoned
+ * while its queue exists. */
 #ifndef HF_BROKER_OVERFLOW_H
 #define HF_BROKER_OVERFLOW_H
 
@@ -18,7 +21,7 @@
 
 struct broker;
 
-/* Returns true if the subscription uses the overflow when it falls behind. A temporary topic has no
+/* Returns true if the subscription uses the overflow when its queue is full. A temporary topic has no
  * overflow, because it belongs to the connection of its subscribers. */
 static inline bool
 overflow_serves(const struct subscription *sub)
@@ -33,7 +36,7 @@ overflow_serves(const struct subscription *sub)
  * exempt, so that delayed messages and dead letters cannot stop it. */
 bool overflow_replaces_backlog(const struct broker *b, const struct subscription *sub);
 
-/* Returns the first archive position that a subscriber has yet to read from the overflow, or
+/* Returns the first archive position that a subscription has yet to read from the overflow, or
  * TOPIC_NOT_NEEDED. */
 uint64_t overflow_needed_from(const struct queue *topic);
 

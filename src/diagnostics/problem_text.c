@@ -675,7 +675,7 @@ missed(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->next, "Publish the message%s again. ", plural(of->queue->missed));
     advise(s, of,
            "Find out why the subscription was behind, or "
-           "raise the topic's archive-days and archive-max-bytes.");
+           "raise its retention-secs and the topic's archive-max-bytes.");
 }
 
 static void

@@ -218,7 +218,7 @@ change(struct sim *s,
         (void)!broker_set_subscription(b, sub, &options);
     else if (action == 2 && has_archive(sub->topic) && sub->queue != NULL)
         (void)!broker_start_task(b, sub->queue, &replay);
-    else if (has_archive(sub->topic) && broker_adopt_binding(b, &sub))
+    else if (broker_adopt_binding(b, &sub))
         broker_set_paused(b, sub, action <= 6);
 }
 

@@ -83,7 +83,9 @@ command_refuse_range(struct command *command,
     const char *wrong = from_ms > now_ms(command)       ? "in the future"
                         : to_ms != 0 && to_ms < from_ms ? "after its end"
                         : to_ms == from_ms              ? "the same as its end"
-                                           : "before the start of the archive";
+                        : from_ms >= topic->topic->since_ms
+                            ? "more than archive-days ago"
+                            : "before the start of the archive";
     command_time(from_ms, from);
     command_time(topic->topic->since_ms, since);
     command_time(now_ms(command), now);

@@ -178,6 +178,20 @@ START_TEST(a_slow_subscriber_loses_nothing_until_it_stops)
 }
 END_TEST
 
+START_TEST(the_overflow_of_a_paused_subscription_is_not_trimmed_for_space)
+{
+    news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 0);
+    broker_set_paused(n.w.b, news_subscription(&n, "demo"), true);
+    broker_set_free_space(n.w.b, STORE_ARCHIVE,
+                          (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+    for (unsigned i = 0; i < DISK_BYTES / 60000 && news_publish(&n, "", "", 60000) == 0;
+         i++)
+        news_advance(&n, 1);
+    ck_assert_uint_eq(news_publish(&n, "", "", 60000), FAILURE_NO_DISK_SPACE);
+    ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
+}
+END_TEST
+
 /* The queue holds messages that its consumer cannot take. If they fill it, it cannot catch up. */
 START_TEST(a_waiting_subscriber_is_trimmed_only_if_it_is_full)
 {
@@ -344,6 +358,7 @@ suite_churn(void)
     tcase_add_test(tc, a_full_subscriber_catches_up_from_the_overflow);
     tcase_add_test(tc,
                    a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted);
+    tcase_add_test(tc, the_overflow_of_a_paused_subscription_is_not_trimmed_for_space);
     tcase_add_test(tc, abandoned_subscribers_of_many_topics_share_one_limit);
     tcase_add_test(tc, an_unneeded_overflow_is_dropped_before_an_unread_one);
     tcase_add_loop_test(tc, a_slow_subscriber_loses_nothing_until_it_stops, 0, 2);

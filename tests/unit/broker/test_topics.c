@@ -211,7 +211,7 @@ START_TEST(the_archive_obeys_its_size_limit_and_missed_messages_are_counted)
 }
 END_TEST
 
-START_TEST(without_an_archive_a_full_subscription_refuses_and_a_paused_one_misses)
+START_TEST(without_an_archive_a_full_subscription_refuses_and_a_paused_one_catches_up)
 {
     set_setting(&n.w, SETTING_MAX_MESSAGES, 1);
     news_publish_many(&n, 1);
@@ -219,11 +219,53 @@ START_TEST(without_an_archive_a_full_subscription_refuses_and_a_paused_one_misse
     ck_assert_uint_eq(news_publish(&n, "", "", 1), FAILURE_QUEUE_FULL);
     set_paused(true);
     news_publish_many(&n, 2);
-    news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 1 << 20);
-    news_publish_many(&n, 1);
+    world_tick(&n.w, HOUR_MS);
     set_paused(false);
-    ck_assert_str_eq(news_consume(&n), "1 4");
-    ck_assert_uint_eq(demo()->missed, 2);
+    news_publish_many(&n, 1);
+    ck_assert_str_eq(news_consume(&n), "1 2 3 4");
+    ck_assert_uint_eq(demo()->missed, 0);
+    world_tick(&n.w, HOUR_MS);
+    ck_assert_uint_eq(topic_archive_bytes(topic()), 0);
+}
+END_TEST
+
+START_TEST(the_lag_is_kept_beyond_archive_days_for_the_retention_of_its_queue)
+{
+    bool has_retention = _i == 1;
+    set_setting(&n.w, SETTING_RETENTION_SECS, has_retention ? 14 * DAY_MS / 1000 : 0);
+    set_setting(&n.w, SETTING_MAX_MESSAGES, 1);
+    news_publish_many(&n, 1);
+    set_paused(true);
+    ck_assert_str_eq(news_consume(&n), "1");
+    for (int i = 0; i < 3; i++) {
+        world_tick(&n.w, i == 0 ? HOUR_MS : 8 * DAY_MS);
+        news_publish_many(&n, 1);
+    }
+    ck_assert_uint_eq(topic_seek(topic(), 0).sequence, has_retention ? 3 : 2);
+    ck_assert_uint_eq(news_subscribe(&n, "late", ALL, topic()->since_ms),
+                      FAILURE_RANGE);
+    set_paused(false);
+    ck_assert_str_eq(news_consume(&n), has_retention ? "3 4" : "2 3 4");
+    ck_assert_uint_eq(demo()->missed, has_retention);
+    world_tick(&n.w, HOUR_MS);
+    ck_assert_uint_eq(topic_seek(topic(), 0).sequence, 4);
+}
+END_TEST
+
+START_TEST(an_empty_queue_with_a_lag_is_not_deleted_as_unused)
+{
+    const struct subscription_options options = {0};
+    struct queue_spec spec = {.name = slice_from_text("bound")};
+    uint64_t batch;
+    settings_defaults(spec.tier, 0, spec.settings);
+    spec.settings[SETTING_DELETE_UNUSED_SECS] = 60;
+    ck_assert_int_eq(broker_create_queue(n.w.b, &spec, &batch), ST_OK);
+    ck_assert_uint_eq(
+        broker_bind(n.w.b, news_queue(&n, "news"), spec.name, &options, 0), 0);
+    broker_set_paused(n.w.b, news_subscription(&n, "bound"), true);
+    news_publish_many(&n, 1);
+    world_tick(&n.w, HOUR_MS);
+    ck_assert_ptr_nonnull(news_queue(&n, "bound"));
 }
 END_TEST
 
@@ -465,7 +507,10 @@ suite_topics(void)
     tcase_add_test(tc,
                    the_archive_obeys_its_size_limit_and_missed_messages_are_counted);
     tcase_add_test(
-        tc, without_an_archive_a_full_subscription_refuses_and_a_paused_one_misses);
+        tc, without_an_archive_a_full_subscription_refuses_and_a_paused_one_catches_up);
+    tcase_add_loop_test(
+        tc, the_lag_is_kept_beyond_archive_days_for_the_retention_of_its_queue, 0, 2);
+    tcase_add_test(tc, an_empty_queue_with_a_lag_is_not_deleted_as_unused);
     tcase_add_test(tc, neither_a_topic_nor_a_subscription_is_deleted_as_unused);
     tcase_add_test(tc, a_topic_deduplicates_at_every_durability);
     tcase_add_test(tc, subscriptions_are_limited_and_fan_out_counts_as_work);
