@@ -83,7 +83,7 @@ function pauseButton({ subscription: name, topic, state }, label) {
 function unbindButton({ subscription: name, topic }, label) {
   const confirmation = {
     title: `Unbind ${name} from ${topic}?`,
-    text: "The queue receives no more messages from the topic. The queue and its messages remain.",
+    text: "The queue receives no more messages from the topic, including its lag. The queue and its messages remain.",
     verb: "Unbind",
     async work() {
       await runCommand("subscription/unbind", { name, topic });
