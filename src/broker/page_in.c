@@ -287,7 +287,7 @@ reply_bytes(const struct step *s)
 static bool
 is_look_ahead(const struct step *s)
 {
-    return keys_are_used(s->q) ||
+    return keys_are_active(s->q) ||
            (selective_is_starved(s->lq) && list_is_empty(&s->lq->pager.polls) &&
             waiting_ready(s->q, s->now_ms) != NULL);
 }
@@ -303,7 +303,7 @@ plan_look_ahead(struct step *s)
 {
     struct backlog_segment *g = backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
     bool has_share = s->q->settings[SETTING_KEY_MODE] == KEY_MODE_FAIR &&
-                     s->in->share_bytes > 0 &&
+                     keys_are_active(s->q) && s->in->share_bytes > 0 &&
                      s->in->share_bytes >= (int64_t)s->window.low_bytes / 4;
     if (g == NULL || is_fetching(s->in, g) || !(s->is_starved || has_share))
         return;
@@ -467,12 +467,12 @@ plan(struct step *s)
     if (in->share_bytes > (int64_t)s->window.low_bytes)
         in->share_bytes = (int64_t)s->window.low_bytes;
     in->delivered = delivered;
-    if (s->is_starved && keys_are_used(s->q))
+    if (s->is_starved && keys_are_active(s->q))
         page_out_make_room(s->b, s->lq);
     plan_look_ahead(s);
     plan_shared(s);
     plan_due_delays(s);
-    if (keys_are_used(s->q))
+    if (keys_are_active(s->q))
         plan_keys(s);
     else
         in->key_passes = 0;
@@ -633,7 +633,7 @@ static bool
 may_have_due_segment(const struct queue *q, uint64_t now_ms)
 {
     return has_waiting_segments(q) &&
-           (keys_are_used(q) ||
+           (keys_are_active(q) ||
             backlog_first_due(q, slice_of(NULL, 0), now_ms) != NULL);
 }
 

@@ -456,7 +456,7 @@ select_large_key(struct selector *s, const struct message *const *samples)
 static bool
 would_read_back(const struct selector *s)
 {
-    return keys_are_used(s->q) && pager_may_look_ahead(s->b, s->q) &&
+    return keys_are_active(s->q) && pager_may_look_ahead(s->b, s->q) &&
            backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms) == NULL &&
            pager_is_starved(s->b, s->lq);
 }
@@ -527,7 +527,7 @@ select_waiting(struct selector *s)
         return false;
     for (unsigned i = 0; i < SAMPLES; i++)
         samples[i] = sample_at(s, i);
-    return (keys_are_used(s->q) && select_large_key(s, samples)) ||
+    return (keys_are_active(s->q) && select_large_key(s, samples)) ||
            select_largest_shared(s, samples);
 }
 

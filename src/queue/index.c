@@ -242,7 +242,7 @@ index_move_message(struct message *m, const struct message_position *to)
 {
     struct queue *q = to->queue;
     assert((to->state == MESSAGE_UNACKED) == (to->consumer != NULL));
-    if (keys_are_used(m->queue))
+    if (m->key != NULL)
         keys_leave(m->queue, m, q == m->queue ? to->state : MESSAGE_NONE);
     unlink_from_state(m->queue, m);
     move_ids(m, q, to->state);
@@ -266,7 +266,7 @@ index_move_message(struct message *m, const struct message_position *to)
     m->state = to->state;
     m->was_sent = m->is_unseen = false;
     link_to_state(q, m);
-    if (keys_are_used(q))
+    if (keys_are_used(q) && (m->fields.key_size > 0 || keys_are_active(q)))
         keys_enter(q, m);
     if (q->next_order <= m->order)
         q->next_order = m->order + 1;

@@ -25,6 +25,9 @@
 #include <assert.h>
 #include <string.h>
 
+/* The number of messages that one call of index_earlier() examines. */
+#define EARLIER_STEP_MESSAGES 256
+
 struct keys {
     enum key_mode mode;
     struct map by_name;
@@ -37,6 +40,8 @@ struct keys {
     /* The sub-queues in the state SUBQUEUE_HELD, sorted by held_by. */
     struct tree held;
     uint64_t members;
+    struct uuid
+        examined; /* The id of the last message that index_earlier() has examined. */
     bool is_interrupted; /* See keys_search_is_interrupted(). */
 };
 
@@ -81,7 +86,7 @@ struct message_key_group {
     struct subqueue *subqueues;
     uint64_t unacked;
     /* True if this group is for a single message without a key. `name` is then the
-     * message's id. */
+     * message's id. In `fair` mode, all such messages share one group with an empty name. */
     bool is_own;
     uint8_t size;
     uint8_t name[];
@@ -212,8 +217,10 @@ static struct name
 name_of(const struct message *m)
 {
     struct slice key = message_key(m);
-    return key.size > 0 ? (struct name){false, key}
-                        : (struct name){true, slice_of(m->id.b, UUID_SIZE)};
+    if (key.size > 0)
+        return (struct name){false, key};
+    bool is_shared = m->queue->settings[SETTING_KEY_MODE] == KEY_MODE_FAIR;
+    return (struct name){true, slice_of(m->id.b, is_shared ? 0 : UUID_SIZE)};
 }
 
 static bool
@@ -343,7 +350,8 @@ sort_key_of(const struct queue *q,
             const struct subqueue *subqueue)
 {
     const struct message *m = first_of(subqueue);
-    uint64_t unacked = q->keys->mode == KEY_MODE_FAIR ? key->unacked : 0;
+    uint64_t unacked =
+        q->keys->mode == KEY_MODE_FAIR && !key->is_own ? key->unacked : 0;
     return (struct sort_key){unacked * MESSAGE_PRIORITIES + m->fields.priority,
                              m->ready_ms, m->order, m->id};
 }
@@ -472,6 +480,9 @@ keys_limit_changed(struct queue *q)
 void
 keys_segment_changed(struct queue *q, struct slice key)
 {
+    /* After a snapshot is loaded, all messages with keys may be on disk. */
+    if (q->keys == NULL && key.size > 0)
+        (void)keys_of(q);
     struct message_key_group *group =
         q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
     for (struct subqueue *subqueue = group == NULL ? NULL : group->subqueues;
@@ -575,6 +586,33 @@ unpark(struct keys *keys, const struct backlog_segment *shared)
     }
 }
 
+static int
+compare_with_id(const void *id, const struct tree_node *node)
+{
+    return uuid_compare(id, &CONTAINER_OF(node, struct message, in_ids)->id);
+}
+
+/* Indexes some of the messages that have been waiting since before the index existed. Returns true
+ * if all waiting messages are in the index. */
+static bool
+index_earlier(const struct queue *q)
+{
+    struct keys *keys = q->keys;
+    if (keys->members >= q->waiting.count)
+        return true;
+    struct tree_node *n =
+        tree_lower(&q->messages, &keys->examined, false, compare_with_id);
+    for (unsigned i = 0; n != NULL && i < EARLIER_STEP_MESSAGES;
+         i++, n = tree_next(n)) {
+        struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        if (m->key == NULL && m->state == MESSAGE_WAITING)
+            keys_enter(m->queue, m);
+        keys->examined = m->id;
+        *q->work_steps += WORK_VISIT_STEPS;
+    }
+    return keys->members >= q->waiting.count;
+}
+
 /* The eligible sub-queues are sorted by rank and then by ready time, so only the first
  * sub-queue of each rank has to be checked. A rank is a priority, or in `fair` mode a
  * combination of a priority and the key's number of in-flight messages.
@@ -590,6 +628,13 @@ keys_ready(const struct queue *q, uint64_t now_ms)
     const struct backlog_segment *shared = first_shared_segment(q, now_ms);
     unpark(q->keys, shared);
     q->keys->is_interrupted = false;
+    if (!index_earlier(q)) {
+        /* Deliver in the order of arrival until the index is complete. */
+        struct message *m = waiting_due(q, NULL, now_ms);
+        if (m != NULL && !backlog_precedes(shared, m) &&
+            !is_behind_own_key(q, m, now_ms))
+            return m;
+    }
     const struct tree_node *node = tree_first(eligible);
     while (node != NULL) {
         struct subqueue *subqueue = subqueue_of(node);
@@ -747,7 +792,7 @@ keys_check(const struct queue *q)
 {
     const char *fault = NULL;
     uint64_t members = 0;
-    if (!keys_are_used(q) || q->messages.count == 0)
+    if (!keys_are_active(q) || q->messages.count == 0)
         return q->keys == NULL || q->keys->by_name.count == 0
                    ? NULL
                    : "the key index should be empty";
@@ -759,6 +804,8 @@ keys_check(const struct queue *q)
     struct tree_node *n = tree_first(&q->messages);
     for (; n != NULL && fault == NULL; n = tree_next(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        if (m->key == NULL && m->fields.key_size == 0 && q->keys->mode == KEY_MODE_FAIR)
+            continue; /* See index_earlier(). */
         members += is_member(q->keys, m);
         fault = check_message(q, m);
     }

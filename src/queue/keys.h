@@ -14,6 +14,9 @@
  * automatically. Each update is O(log n). A queue that does not use keys has no index.
  * The mode can change only while the queue is empty.
  *
+ * A `fair` queue gets its index when the first message with a key arrives, so that the mode costs
+ * nothing until then. keys_ready() adds the messages that were already waiting, in steps.
+ *
  * Only src/queue, the pager, broker/dispatch.c, broker/failures.c and broker/selective_rules.c use this header.
  * Other code uses queue/waiting.h. */
 #ifndef HF_QUEUE_KEYS_H
@@ -27,6 +30,14 @@ keys_are_used(const struct queue *q)
     return q->settings[SETTING_KEY_MODE] != KEY_MODE_NONE;
 }
 
+/* Returns true if message keys can currently affect the order of the resident messages. */
+static inline bool
+keys_are_active(const struct queue *q)
+{
+    return keys_are_used(q) &&
+           (q->keys != NULL || q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR);
+}
+
 /* Returns true if a requeued message keeps its original place in the queue's delivery
  * order. */
 static inline bool
@@ -36,7 +47,7 @@ keys_keep_order(const struct queue *q)
 }
 
 /* Updates the queue's message key index before m changes to the state `to`, which is
- * MESSAGE_NONE if m leaves the queue. The queue must use keys. The key index must not
+ * MESSAGE_NONE if m leaves the queue. m must be in the index. The key index must not
  * be queried until keys_enter() has completed the move. */
 void keys_leave(struct queue *q, struct message *m, enum message_state to);
 

@@ -105,7 +105,7 @@ waiting_ready(const struct queue *q, uint64_t now_ms)
 {
     if (q->waiting.count == 0)
         return NULL;
-    if (keys_are_used(q))
+    if (keys_are_active(q))
         return keys_ready(q, now_ms);
     struct message *m = waiting_due(q, NULL, now_ms);
     if (m == NULL || q->counts.paged == 0)
@@ -118,14 +118,14 @@ struct message *
 waiting_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms)
 {
     struct message *beside =
-        m != NULL && keys_are_used(q) ? keys_ready_in_batch(q, m, now_ms) : NULL;
+        m != NULL && keys_are_active(q) ? keys_ready_in_batch(q, m, now_ms) : NULL;
     return beside != NULL ? beside : waiting_ready(q, now_ms);
 }
 
 bool
 waiting_may_be_unacked(const struct message *m)
 {
-    return !keys_are_used(m->queue) || keys_have_capacity(m);
+    return !keys_are_active(m->queue) || keys_have_capacity(m);
 }
 
 uint64_t
@@ -260,5 +260,6 @@ waiting_from(const struct queue *q, uint8_t priority, struct waiting_place place
 bool
 waiting_key_allows(const struct message *m, uint64_t now_ms)
 {
-    return !keys_are_used(m->queue) || keys_is_next(m, now_ms);
+    return m->fields.key_size == 0 || !keys_are_used(m->queue) ||
+           keys_is_next(m, now_ms);
 }

@@ -279,6 +279,26 @@ START_TEST(dropping_a_delay_segment_releases_its_keys)
 }
 END_TEST
 
+/* The second run pages most messages out. */
+START_TEST(a_fair_queue_has_no_index_before_its_first_key)
+{
+    begin(_i == 0 ? 64u << 20 : BUDGET, SEGMENT, KEY_MODE_FAIR);
+    publish_many((struct publication){.serial = 0}, 1000);
+    struct received early = request_messages(&w, API_RECEIVE, 1);
+    ck_assert_ptr_null(demo()->keys);
+    publish_many((struct publication){1000, .key = "noisy"}, 3000);
+    ck_assert_int_eq(demo()->counts.paged > 0, _i);
+    settle(&w, API_DELETE, early.handles[0]);
+    consume_in_order(1, 999);
+    ck_assert_uint_eq(request_messages(&w, API_RECEIVE, 1).serials[0], 1000);
+    fail_over();
+    publish_many((struct publication){.serial = 9000}, 2);
+    publish_many((struct publication){9002, .key = "quiet"}, 1);
+    for (uint32_t serial = 9000; serial <= 9002; serial++)
+        ck_assert_uint_eq(request_messages(&w, API_RECEIVE, 1).serials[0], serial);
+}
+END_TEST
+
 START_TEST(a_busy_key_does_not_starve_shared_segments)
 {
     begin(BUDGET, SEGMENT, KEY_MODE_FAIR);
@@ -387,6 +407,7 @@ suite_paging_keys(void)
     tcase_add_loop_test(
         c, delayed_messages_of_an_ordered_queue_hold_back_only_their_keys, 0, 4);
     tcase_add_test(c, dropping_a_delay_segment_releases_its_keys);
+    tcase_add_loop_test(c, a_fair_queue_has_no_index_before_its_first_key, 0, 2);
     tcase_add_test(c, a_busy_key_does_not_starve_shared_segments);
     tcase_add_test(c, a_crowded_queue_does_not_make_a_segment_for_each_delayed_message);
     tcase_add_loop_test(c, skipping_keys_behind_delay_segments_takes_turns, 0, 3);
