@@ -167,3 +167,11 @@ calendar_time_of(uint64_t secs)
         .second = (unsigned)(secs % 60),
     };
 }
+
+void
+calendar_put(struct bytes *out, uint64_t unix_ms)
+{
+    struct calendar_time t = calendar_time_of(unix_ms / 1000);
+    bytes_printf(out, "%04u-%02u-%02uT%02u:%02u:%02u.%03uZ", t.year, t.month, t.day,
+                 t.hour, t.minute, t.second, (unsigned)(unix_ms % 1000));
+}

@@ -22,6 +22,9 @@ uint32_t calendar_month_days(uint32_t year, uint32_t month);
 /* Returns the number of days since 1 January 1970. The date must not be earlier. */
 uint64_t calendar_day(uint32_t year, uint32_t month, uint32_t day);
 
+/* Appends a time in the form 2026-11-09T10:00:00.000Z. */
+void calendar_put(struct bytes *out, uint64_t unix_ms);
+
 /* Parses a time into milliseconds since 1970. These forms are accepted:
  *
  *   2026-11-09T10:00Z   RFC 3339, with optional seconds and a required time zone

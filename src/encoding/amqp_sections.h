@@ -22,6 +22,12 @@ struct amqp_sections {
  * values and the contents of the body are not validated. */
 bool amqp_sections_read(struct slice message, struct amqp_sections *ret) MUST_USE;
 
+/* The names of the attributes that stand for two fields of the properties section in the other
+ * protocols, and the index of the first field. The content-type follows it. */
+#define AMQP_CORRELATION_ID_NAME  "correlation-id"
+#define AMQP_CONTENT_TYPE_NAME    "content-type"
+#define AMQP_CORRELATION_ID_FIELD 5
+
 #define AMQP_DEFAULT_PRIORITY 4
 /* A queue priority is this number minus the AMQP priority. The scales run in opposite
  * directions: the highest AMQP priority and the lowest queue priority are delivered

@@ -358,6 +358,8 @@ properties_header(struct filter_view *view, enum jms_header header)
 {
     const struct message_source *source = &view->source;
     struct properties *p = properties_of(view);
+    if (header == JMS_CORRELATION_ID && source->body_type != BODY_AMQP)
+        return properties_find(view, slice_from_text(AMQP_CORRELATION_ID_NAME));
     if (!p->has_headers) {
         p->has_headers = true;
         if (source->body_type == BODY_AMQP)

@@ -40,6 +40,8 @@ const attributes = (MessageAttributes, application_properties) => ({
   websocket: { attributes: mapValues(MessageAttributes, (a) => a.StringValue ?? a.BinaryValue) }, sqs: { MessageAttributes }, amqp: { application_properties },
 });
 
+const typed = (content_type, bytes) => ({ amqp: { content_type, body: data(Buffer.from(bytes)) } });
+const CORRELATED = { ...attributes({ "content-type": string("text/csv"), "correlation-id": string("c1") }), amqp: { content_type: "text/csv", correlation_id: "c1" } };
 const TEXTS = attributes({ a: string(TEXT), b: string("7") }, { a: TEXT, b: "7" });
 const OF_SQS = attributes({ whole: number("-12"), part: number("0.1"), bytes: blob("00ff"), own: { ...string("x"), DataType: "String.own" } },
   { whole: -12, part: "0.1", bytes: Buffer.from([0, 255]), own: "x" });
@@ -69,6 +71,14 @@ const TABLE = [
   ["binary", sentBinary(BYTES), binary(BYTES)],
   ["large binary", sentBinary(MANY_BYTES), binary(MANY_BYTES)],
   ["several Data sections", { amqp: { body: severalData([BYTES.subarray(0, 7), BYTES.subarray(7)]) } }, binary(BYTES)],
+  ["Data with a textual content type", typed("Text/Plain; charset=\"UTF-8\"", TEXT), text(TEXT)],
+  ["Data with a JSON content type", typed("application/cloudevents+json", "{}"), text("{}")],
+  ["Data with a wrong textual content type", typed("text/plain", BYTES), binary(BYTES)],
+  ["Data in another character set", typed("text/plain;charset=utf-16le", "a\0"), binary(Buffer.from("a\0"))],
+  ["Data with a binary content type", typed("application/octet-stream", "a"), binary(Buffer.from("a"))],
+  ["a content type and a correlation id", CORRELATED, CORRELATED],
+  ["a numeric correlation id", { amqp: { correlation_id: 0 } }, attributes({ "correlation-id": number("0") })],
+  ["a property that hides the content type", { amqp: { content_type: "a/b", application_properties: { "content-type": "c/d" } } }, attributes({ "content-type": string("c/d") })],
   ["a binary value", { amqp: { body: BYTES } }, binary(BYTES)],
   ["a symbol", { amqp: { body: types.wrap_symbol("s") } }, text("s")],
   ["a null", { amqp: { body: null } }, text("")],

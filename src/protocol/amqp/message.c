@@ -351,12 +351,51 @@ put_annotated(struct bytes *out, const struct delivery *d)
             bytes_put_slice(out, section.encoded);
 }
 
+/* Returns the attribute with this name, or NULL. */
+static const struct attribute *
+find_attribute(const struct content *c, const char *name)
+{
+    for (size_t i = 0; i < c->attribute_count; i++)
+        if (slice_equal(c->attributes[i].name, slice_from_text(name)))
+            return &c->attributes[i];
+    return NULL;
+}
+
+static void
+put_correlation_id(struct bytes *out, const struct attribute *a)
+{
+    if (a == NULL)
+        amqp_put_nulls(out, 1);
+    else if (a->type == ATTRIBUTE_BINARY)
+        amqp_put_binary(out, a->value);
+    else
+        amqp_put_string(out, a->value);
+}
+
+/* Writes a null unless the value can be a symbol, which consists of ASCII characters. */
+static void
+put_content_type(struct bytes *out, const struct attribute *a)
+{
+    char type[UINT8_MAX + 1];
+    bool is_valid = a != NULL && a->value.size > 0 && a->value.size < sizeof type;
+    for (size_t i = 0; is_valid && i < a->value.size; i++)
+        is_valid = a->value.data[i] >= ' ' && a->value.data[i] <= '~';
+    if (!is_valid) {
+        amqp_put_nulls(out, 1);
+        return;
+    }
+    memcpy(type, a->value.data, a->value.size);
+    type[a->value.size] = '\0';
+    amqp_put_symbol(out, type);
+}
+
 static void
 put_properties(struct bytes *out,
                const struct delivery *d,
                struct slice subject,
-               struct slice key)
+               const struct content *c)
 {
+    struct slice key = c->key;
     char id[UUID_TEXT_SIZE];
     uuid_format(&d->id, id);
     size_t list = amqp_begin_list(out, AMQP_PROPERTIES);
@@ -366,7 +405,10 @@ put_properties(struct bytes *out,
         amqp_put_string(out, subject);
     else
         amqp_put_nulls(out, 1);
-    amqp_put_nulls(out, GROUP_ID_FIELD - SUBJECT_FIELD - 2);
+    amqp_put_nulls(out, 1); /* reply-to */
+    put_correlation_id(out, find_attribute(c, AMQP_CORRELATION_ID_NAME));
+    put_content_type(out, find_attribute(c, AMQP_CONTENT_TYPE_NAME));
+    amqp_put_nulls(out, 2); /* content-encoding, absolute-expiry-time */
     amqp_put_timestamp(out, d->fields.received_ms); /* creation-time */
     if (key.size > 0)
         amqp_put_string(out, key);
@@ -425,7 +467,7 @@ put_converted(struct bytes *out, const struct delivery *d)
     amqp_put_header(out, &header, d);
     if (f->envelope_size > 0)
         put_annotations(out, d, &(struct amqp_value){0});
-    put_properties(out, d, labels.kind, content.key);
+    put_properties(out, d, labels.kind, &content);
     if (content.attribute_count > 0)
         put_attributes(out, &content);
     put_body(out, &content);

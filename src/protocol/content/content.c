@@ -18,8 +18,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define NUMBER_BYTES   40 /* The maximum size of a number or UUID as text. */
-#define UNESCAPE_BYTES 64 /* The extra space that unescaping may reserve. */
+#define MEDIA_TYPE_BYTES 255
+#define NUMBER_BYTES     40 /* The maximum size of a number or UUID as text. */
+#define UNESCAPE_BYTES   64 /* The extra space that unescaping may reserve. */
 
 static bool
 has_capacity(const struct content *c)
@@ -112,15 +113,52 @@ set_binary(struct content *c, struct slice bytes)
                       bytes_extend(&c->body_buffer, base64_encoded_size(bytes.size)));
 }
 
+static bool
+ends_with(const char *text, const char *suffix)
+{
+    size_t size = strlen(text);
+    return size >= strlen(suffix) && strcmp(text + size - strlen(suffix), suffix) == 0;
+}
+
+/* Returns true if a media type describes text in UTF-8 or ASCII. */
+static bool
+is_textual(struct slice content_type)
+{
+    static const char *const suffixes[] = {
+        "/json", "+json",   "/xml",      "+xml",        "/yaml",
+        "+yaml", "/x-yaml", "/x-ndjson", "/javascript", "/x-www-form-urlencoded"};
+    char type[MEDIA_TYPE_BYTES + 1] = "";
+    if (content_type.size == 0 || content_type.size > MEDIA_TYPE_BYTES)
+        return false;
+    for (size_t i = 0, size = 0; i < content_type.size; i++) {
+        uint8_t c = content_type.data[i];
+        if (c > ' ' && c != '"')
+            type[size++] = (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
+    }
+    if (strstr(type, ";charset=") != NULL)
+        return strstr(type, ";charset=utf-8") != NULL ||
+               strstr(type, ";charset=utf8") != NULL ||
+               strstr(type, ";charset=us-ascii") != NULL;
+    type[strcspn(type, ";")] = '\0';
+    for (size_t i = 0; i < sizeof suffixes / sizeof suffixes[0]; i++)
+        if (ends_with(type, suffixes[i]))
+            return true;
+    return slice_begins_with(slice_from_text(type), "text/");
+}
+
 static void
-join_data(struct content *c, struct slice message)
+join_data(struct content *c, struct slice message, struct slice content_type)
 {
     struct bytes all = {0};
     struct amqp_value section;
     while (amqp_read(&message, &section))
         if (section.descriptor == AMQP_DATA)
             bytes_put_slice(&all, section.data);
-    set_binary(c, slice_of(all.data, all.size));
+    struct slice data = slice_of(all.data, all.size);
+    if (!is_textual(content_type) || !utf8_is_valid(data))
+        set_binary(c, data);
+    else if (data.size > 0)
+        json_escape(&c->body_buffer, data);
     bytes_fini(&all);
 }
 
@@ -144,12 +182,15 @@ sequence_sections(struct slice message, const struct amqp_value *first)
 }
 
 static void
-read_amqp_body(struct content *c, struct slice message, const struct amqp_value *body)
+read_amqp_body(struct content *c,
+               struct slice message,
+               const struct amqp_value *body,
+               struct slice content_type)
 {
     bool is_text = body->type == AMQP_STRING || body->type == AMQP_SYMBOL;
     c->type = BODY_TEXT;
     if (body->descriptor == AMQP_DATA)
-        join_data(c, message);
+        join_data(c, message, content_type);
     else if (body->descriptor == AMQP_SEQUENCE)
         set_encoded(c, sequence_sections(message, body));
     else if (body->type == AMQP_BINARY)
@@ -227,13 +268,27 @@ read_amqp_properties(struct content *c, const struct amqp_value *map)
 {
     struct amqp_fields f = amqp_fields_of(map);
     size_t count = f.left / 2 < CONTENT_ATTRIBUTES ? f.left / 2 : CONTENT_ATTRIBUTES;
-    bytes_reserve(&c->text_buffer, count * NUMBER_BYTES);
+    /* The two calls of add_field() need space too. */
+    bytes_reserve(&c->text_buffer, (count == 0 ? 0 : count + 2) * NUMBER_BYTES);
     for (; count > 0 && has_capacity(c); count--) {
         struct amqp_value name = amqp_next(&f);
         struct amqp_value value = amqp_next(&f);
         if (name.type == AMQP_STRING || name.type == AMQP_SYMBOL)
             add_property(c, name.data, &value);
     }
+}
+
+/* Adds a field of the properties section, unless it is empty or an application property has its
+ * name. */
+static void
+add_field(struct content *c, const char *name, const struct amqp_value *v)
+{
+    if ((v->data.size == 0 && v->type != AMQP_UNSIGNED) || !has_capacity(c) ||
+        has_attribute(c, slice_from_text(name)))
+        return;
+    if (c->text_buffer.size == 0)
+        bytes_reserve(&c->text_buffer, 2 * NUMBER_BYTES);
+    add_property(c, slice_from_text(name), v);
 }
 
 static void
@@ -249,8 +304,14 @@ read_amqp(struct content *c, struct slice message)
 {
     struct amqp_sections sections;
     if (amqp_sections_read(message, &sections)) {
-        read_amqp_body(c, message, &sections.body);
+        struct amqp_fields f = amqp_fields_of(&sections.properties);
+        amqp_skip(&f, AMQP_CORRELATION_ID_FIELD);
+        struct amqp_value correlation_id = amqp_next(&f);
+        struct amqp_value content_type = amqp_next(&f);
+        read_amqp_body(c, message, &sections.body, content_type.data);
         read_amqp_properties(c, &sections.application_properties);
+        add_field(c, AMQP_CORRELATION_ID_NAME, &correlation_id);
+        add_field(c, AMQP_CONTENT_TYPE_NAME, &content_type);
     } else {
         set_encoded(c, message);
     }
@@ -346,7 +407,7 @@ read_notification(struct content *c,
         encode_raw_body(&published);
     if (published.own.size == 0)
         content_add_labels(&published, &envelope.labels);
-    notification_put(&json, id, &published, &envelope);
+    notification_put(&json, id, &published, &envelope, fields->is_replayed != 0);
     *c = (struct content){
         .type = BODY_TEXT, .key = published.key, .is_notification = true};
     json_escape(&c->body_buffer, slice_of(json.data, json.size));

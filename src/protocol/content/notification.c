@@ -36,15 +36,6 @@ put_topic_arn(struct bytes *out, struct slice region, struct slice topic)
 }
 
 static void
-put_timestamp(struct bytes *out, uint64_t unix_ms)
-{
-    struct calendar_time t = calendar_time_of(unix_ms / 1000);
-    bytes_printf(out, ",\"Timestamp\":\"%04u-%02u-%02uT%02u:%02u:%02u.%03uZ\"", t.year,
-                 t.month, t.day, t.hour, t.minute, t.second,
-                 (unsigned)(unix_ms % 1000));
-}
-
-static void
 put_attribute(struct bytes *out, bool is_first, const struct sqs_block_attribute *a)
 {
     put_joined(out, is_first ? ",\"MessageAttributes\":{\"" : ",\"", a->name, "\":{");
@@ -88,7 +79,8 @@ void
 notification_put(struct bytes *out,
                  const struct uuid *message_id,
                  const struct content *published,
-                 const struct envelope *envelope)
+                 const struct envelope *envelope,
+                 bool is_replayed)
 {
     char id[UUID_TEXT_SIZE];
     struct sqs_block block;
@@ -111,7 +103,9 @@ notification_put(struct bytes *out,
     bytes_put_text(out, "\",\"Message\":\"");
     bytes_put_slice(out, published->body);
     bytes_put_u8(out, '"');
-    put_timestamp(out, uuid7_ms(&envelope->publish_id));
+    bytes_put_text(out, ",\"Timestamp\":\"");
+    calendar_put(out, uuid7_ms(&envelope->publish_id));
+    bytes_put_text(out, is_replayed ? "\",\"Replayed\":\"true\"" : "\"");
     if (!is_fifo)
         put_joined(out,
                    ",\"SignatureVersion\":\"1\",\"Signature\":\"" SIGNATURE "\""

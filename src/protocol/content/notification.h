@@ -23,6 +23,7 @@ notification_sequence(const struct uuid *publish_id)
 void notification_put(struct bytes *out,
                       const struct uuid *message_id,
                       const struct content *published,
-                      const struct envelope *envelope);
+                      const struct envelope *envelope,
+                      bool is_replayed);
 
 #endif
