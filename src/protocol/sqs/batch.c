@@ -4,7 +4,6 @@
 #include "protocol/sqs/internal.h"
 #include "rpc/api_request.h"
 
-#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -78,12 +77,12 @@ batch_request(struct request_state *a, struct api_request *api_request, uint8_t 
 {
     struct saved_entry saved;
     api_request->entries = count;
-    if (count > 0)
+    if (count > 0 || sqs_action_is_batch(a->in->action))
+        return sqs_request_ok(api_request);
+    memcpy(&saved, a->more.data, sizeof(saved));
+    if (saved.error.fault == FAULT_HANDLE)
         return sqs_request_ok(api_request);
     rpc_free(&api_request->rpc);
-    if (sqs_action_is_batch(a->in->action))
-        return (struct sqs_request_result){sqs_no_error(), NULL};
-    memcpy(&saved, a->more.data, sizeof(saved));
     return (struct sqs_request_result){saved.error, NULL};
 }
 
@@ -190,7 +189,7 @@ struct sqs_error
 batch_respond(struct response_state *b, struct api_request *api_request)
 {
     struct saved_entry saved;
-    if (api_request != NULL && api_request->code != 0) {
+    if (api_request->code != 0) {
         /* If a FIFO batch was rejected because of one entry, report that entry's error,
          * which is more specific. */
         for (unsigned i = 0; is_send(b) && i < api_request->entries; i++)
@@ -203,11 +202,13 @@ batch_respond(struct response_state *b, struct api_request *api_request)
         put_list(b, api_request, false);
         return sqs_no_error();
     }
-    assert(api_request != NULL && b->more.size == sizeof(saved));
+    struct reader r = reader_of(b->more);
+    read_saved_entry(&r, &saved);
+    if (saved.error.fault != FAULT_NONE)
+        return saved.error;
     struct sqs_error error = error_of_result(b, &api_request->results[0]);
     if (error.fault != FAULT_NONE || !is_send(b))
         return error;
-    memcpy(&saved, b->more.data, sizeof(saved));
     put_sent(b, &saved, api_request, 0);
     return sqs_no_error();
 }

@@ -260,6 +260,8 @@ after_last(struct slice text, uint8_t separator)
 void
 input_end(struct sqs_input *in)
 {
+    if (in->queue.size > 0 && in->queue.data[in->queue.size - 1] == '/')
+        in->queue.size--;
     in->queue = after_last(in->queue, '/');
     if (sqs_action_is_batch(in->action))
         return;

@@ -100,7 +100,7 @@ struct sqs_tags {
 
 struct sqs_input {
     enum sqs_action action;
-    /* The queue name, which follows the last slash of QueueUrl or the path. */
+    /* The queue name, which is the last segment of QueueUrl or the path. */
     struct slice queue;
     struct slice queue_name;
     struct slice prefix;

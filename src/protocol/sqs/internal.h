@@ -95,9 +95,7 @@ struct response_state {
         result_begin; /* The offset in an XML response at which the action's result starts. */
 };
 
-/* The result of a *_request() function. If there is no error and the API request is
- * NULL, nothing is sent to the core thread and the *_respond() function is called
- * immediately with NULL. */
+/* The result of a *_request() function. It has either an error or an API request. */
 struct sqs_request_result {
     struct sqs_error error;
     struct api_request *api_request;
@@ -154,14 +152,13 @@ void batch_save_entry(struct request_state *a,
                       struct saved_entry *saved,
                       const struct sqs_entry *e);
 /* Completes the API request for a batch or single-message action, and takes ownership
- * of api_request. `count` is the number of entries that passed validation. If it is 0,
- * the API request is freed instead of sent, and the result of a single-message action
- * is the error of its only entry. */
+ * of api_request. `count` is the number of entries that passed validation. An invalid
+ * single-message action fails at once. A batch or an invalid receipt handle goes to the leader even
+ * if count is 0, because SQS reports a missing queue first. */
 struct sqs_request_result
 batch_request(struct request_state *a, struct api_request *api_request, uint8_t count);
 
-/* Writes the response to a send, delete or visibility change, either single or batched.
- * api_request is NULL if all entries of a batch were rejected. */
+/* Writes the response to a send, delete or visibility change, either single or batched. */
 struct sqs_error batch_respond(struct response_state *b,
                                struct api_request *api_request);
 

@@ -319,8 +319,11 @@ queue_attributes_read(struct request_state *a, struct api_request *api_request)
         if (error.fault != FAULT_NONE)
             return error;
     }
-    if (is_new && a->is_fifo)
-        add_setting(api_request, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    if (is_new) {
+        add_setting(api_request, SETTING_KEY_MODE,
+                    a->is_fifo ? KEY_MODE_ORDERED : KEY_MODE_FAIR);
+        api_request->settings[api_request->setting_count - 1].is_default = !a->is_fifo;
+    }
     if (is_new && find_given(in, "MessageRetentionPeriod") == NULL) {
         add_setting(api_request, SETTING_RETENTION_SECS, RETENTION_SECS);
         api_request->settings[api_request->setting_count - 1].is_default = true;

@@ -298,13 +298,10 @@ trim_buffer(struct bytes *b)
         bytes_fini(b);
 }
 
-/* Writes the response. The queue name is a parameter because the saved state does not
- * include it. */
 static void
-respond_for(struct http_exchange *x,
-            struct slice queue,
-            struct api_request *api_request)
+respond(struct http_exchange *x, struct api_request *api_request)
 {
+    struct slice queue = slice_of(api_request->queue, api_request->queue_size);
     struct response_state b = {.x = x, .thread_context = x->state, .queue = queue};
     struct reader r = reader_of(slice_of(x->saved_state.data, x->saved_state.size));
     read_copy(&r, &b.saved, sizeof(b.saved));
@@ -323,12 +320,6 @@ respond_for(struct http_exchange *x,
     trim_buffer(&b.thread_context->text);
     trim_buffer(&b.thread_context->block);
     trim_buffer(&b.thread_context->converted);
-}
-
-static void
-respond(struct http_exchange *x, struct api_request *api_request)
-{
-    respond_for(x, slice_of(api_request->queue, api_request->queue_size), api_request);
 }
 
 /* --- Requests --- */
@@ -456,10 +447,7 @@ request(struct http_exchange *x)
         refuse(x, is_xml, result.error);
     } else {
         write_saved(&a, is_xml);
-        if (result.api_request == NULL)
-            respond_for(x, a.queue, NULL);
-        else
-            result.api_request->verdict = a.verdict;
+        result.api_request->verdict = a.verdict;
     }
     api_request_set_actor(result.api_request, a.signer.key, VIA_SQS);
     bytes_fini(&a.more);
