@@ -141,4 +141,8 @@ void purge_enforce(struct broker *b, struct leader_queue *lq);
 /* Ends the queue's purge, if one is running, without replying. */
 void purge_drop(struct leader_queue *lq);
 
+/* Returns true if the topic has the attribute ArchivePolicy. API requests can then replay its
+ * messages, and cannot delete it. */
+bool api_topic_has_archive_policy(const struct queue *topic);
+
 #endif

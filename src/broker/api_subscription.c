@@ -3,7 +3,7 @@
  * A request for an existing subscription names it by its topic and its id, so only the leader
  * knows the queue. The permissions are therefore checked here, with request->viewer:
  *
- *   create                          manage or admin on the topic and on the queue
+ *   create or replay                manage or admin on the topic and on the queue
  *   change the filter               manage or admin on the topic
  *   change the delivery form        manage or admin on the queue
  *   change the fallback queue       both of the above, and publish on the fallback queue
@@ -20,6 +20,7 @@
 #include "broker/access.h"
 #include "broker/grants.h"
 #include "broker/internal.h"
+#include "broker/rewind.h"
 #include "broker/topics.h"
 #include "rpc/api_subscription.h"
 
@@ -53,6 +54,18 @@ is_policy(const struct subscription_options *options)
            options->language == FILTER_SNS_BODY;
 }
 
+static enum api_replay_status
+replay_status_of(const struct subscription *sub)
+{
+    const struct subscription_position *position = &sub->fields.position;
+    if (position->rewind.has_gap)
+        return API_REPLAY_FAILED;
+    if (position->rewind.has_ended || !position_is_replaying(position))
+        return API_REPLAY_COMPLETED;
+    return position->is_paused || sub->queue == NULL ? API_REPLAY_PENDING
+                                                     : API_REPLAY_RUNNING;
+}
+
 /* Returns the description of a subscription, which borrows from the subscription. */
 static struct api_subscription
 description_of(const struct subscription *sub)
@@ -66,6 +79,7 @@ description_of(const struct subscription *sub)
     s.queue = sub->fields.queue;
     s.is_raw = options->form != FORM_SNS;
     s.fallback = options->fallback;
+    s.replay_status = (uint8_t)replay_status_of(sub);
     if (is_policy(options)) {
         s.policy = options->filter;
         s.filters_body = options->language == FILTER_SNS_BODY;
@@ -114,6 +128,7 @@ store(struct broker *b,
                                      .endpoint = wanted->endpoint,
                                      .redrive_policy = wanted->redrive_policy,
                                      .principal = wanted->principal,
+                                     .replay_policy = wanted->replay_policy,
                                  });
     options.fallback = wanted->fallback;
     options.notes = slice_of(notes.data, notes.size);
@@ -122,6 +137,37 @@ store(struct broker *b,
     if (code == FAILURE_TOPIC_FILTER)
         explain_filter(&options, request);
     bytes_fini(&notes);
+    return code;
+}
+
+/* Works like store(), and starts or cancels the replay that `wanted` sets in the same log entry. */
+static unsigned
+store_with_replay(struct broker *b,
+                  const struct queue *topic,
+                  const struct subscription *sub,
+                  const struct api_subscription *wanted,
+                  struct api_request *request)
+{
+    if ((wanted->sets & API_SETS_REPLAY) == 0)
+        return store(b, topic, sub, wanted, request);
+    bool starts = wanted->replay_policy.size > 0;
+    bool is_new = sub == NULL;
+    if (starts && !api_topic_has_archive_policy(topic))
+        return FAILURE_SETTING;
+    unsigned code =
+        starts ? rewind_check(b, topic, wanted->queue, wanted->replay_from_ms) : 0;
+    if (code != 0)
+        return code;
+    batch_pin(b);
+    code = store(b, topic, sub, wanted, request);
+    /* A change invalidates `sub` and the texts that `wanted` borrows from it. */
+    sub = is_new ? subscription_find(topic, wanted->queue)
+                 : subscription_find_id(topic, &wanted->id);
+    if (code == 0 && starts)
+        rewind_start(b, sub, wanted->replay_from_ms, wanted->replay_until_ms);
+    else if (code == 0)
+        rewind_cancel(b, sub);
+    batch_unpin(b);
     return code;
 }
 
@@ -134,6 +180,8 @@ differs(const struct api_subscription *current, const struct api_subscription *g
             given->filters_body != current->filters_body) ||
            ((given->sets & API_SETS_POLICY) != 0 &&
             !slice_equal(given->policy, current->policy)) ||
+           ((given->sets & API_SETS_REPLAY) != 0 &&
+            !slice_equal(given->replay_policy, current->replay_policy)) ||
            ((given->sets & API_SETS_FALLBACK) != 0 &&
             !slice_equal(given->fallback, current->fallback));
 }
@@ -151,7 +199,8 @@ create(struct broker *b,
     if (topic == NULL)
         return FAILURE_NO_TOPIC;
     request->is_new = subscription_find(topic, given->queue) == NULL;
-    unsigned code = request->is_new ? store(b, topic, NULL, given, request) : 0;
+    unsigned code =
+        request->is_new ? store_with_replay(b, topic, NULL, given, request) : 0;
     if (code != 0)
         return code;
     struct api_subscription current =
@@ -173,15 +222,15 @@ change(struct broker *b,
     struct api_subscription wanted = description_of(sub);
     if ((given->sets != API_SETS_RAW &&
          !allows_topic(b, request, sub->topic, ACCESS_TO_SET)) ||
-        ((given->sets & (API_SETS_RAW | API_SETS_FALLBACK)) != 0 &&
+        ((given->sets & (API_SETS_RAW | API_SETS_FALLBACK | API_SETS_REPLAY)) != 0 &&
          !allows(b, request, wanted.queue, ACCESS_TO_SET)))
         return FAILURE_DENIED;
     /* Client frameworks set the same attributes at every start, so log nothing if
      * nothing changes. A filter on kinds and subjects (FILTER_LABELS) is an exception.
      * It appears as an empty filter policy in `wanted`, but setting an empty policy
-     * must remove it. */
+     * must remove it. Setting the same replay policy starts the replay again. */
     if (!differs(&wanted, given) && (given->sets & API_SETS_FALLBACK) == 0 &&
-        sub->fields.options.language != FILTER_LABELS)
+        given->replay_policy.size == 0 && sub->fields.options.language != FILTER_LABELS)
         return 0;
     wanted.sets = given->sets;
     if ((given->sets & API_SETS_RAW) != 0)
@@ -194,7 +243,12 @@ change(struct broker *b,
         wanted.fallback = given->fallback;
         wanted.redrive_policy = given->redrive_policy;
     }
-    return store(b, sub->topic, sub, &wanted, request);
+    if ((given->sets & API_SETS_REPLAY) != 0) {
+        wanted.replay_policy = given->replay_policy;
+        wanted.replay_from_ms = given->replay_from_ms;
+        wanted.replay_until_ms = given->replay_until_ms;
+    }
+    return store_with_replay(b, sub->topic, sub, &wanted, request);
 }
 
 static unsigned
@@ -250,7 +304,8 @@ list_topic(const struct broker *b,
             return;
         (*left)--;
         struct api_subscription description = description_of(sub);
-        description.policy = description.redrive_policy = slice_of(NULL, 0);
+        description.policy = description.redrive_policy = description.replay_policy =
+            slice_of(NULL, 0);
         api_subscription_put(&request->names, &description);
     }
 }

@@ -50,10 +50,18 @@ describe(const struct queue *topic, struct api_request *request)
     info->created_ms = topic->created_ms;
     info->changed_ms = topic->changed_ms;
     info->subscriptions = topic->topic->subscription_count;
+    info->archive_since_ms = topic->topic->since_ms;
     request->info = info;
     if (topic->metadata != NULL)
         request->metadata = blob_get(topic->metadata);
     return 0;
+}
+
+bool
+api_topic_has_archive_policy(const struct queue *topic)
+{
+    return metadata_attribute(metadata_slice(topic->metadata), METADATA_ARCHIVE_POLICY)
+               .size > 0;
 }
 
 const struct queue *
@@ -104,6 +112,8 @@ api_topic(struct broker *b, const struct queue *topic, struct api_request *reque
         code = describe(topic, request);
     } else if (request->operation == API_TOPIC_SET) {
         code = api_queue_change(b, topic, request, &batch);
+    } else if (api_topic_has_archive_policy(topic)) {
+        code = FAILURE_SETTING;
     } else {
         struct slice name = slice_of(request->queue, request->queue_size);
         code = api_code_of(broker_delete_queue(b, name, &batch));

@@ -20,6 +20,7 @@
 #include "broker/filter_pace.h"
 #include "broker/internal.h"
 #include "broker/overflow.h"
+#include "broker/rewind.h"
 #include "broker/storage_quota.h"
 #include "broker/subscription_budget.h"
 #include "broker/task.h"
@@ -364,13 +365,14 @@ is_in_queue(const struct queue *q, const struct uuid *id)
 
 /* Returns true if the backfill must wait because a message with this id may still be in
  * the queue. A replay can add a message that the queue has received before, so it also
- * considers the messages that are paged out to disk. A catch-up never does that, and
- * checks only the messages in memory. */
+ * considers the messages that are paged out to disk. A catch-up does that only after a rewind, and
+ * otherwise checks only the messages in memory. */
 static bool
 must_wait_for(const struct backfill *f, const struct uuid *id)
 {
     return is_in_queue(f->lq->queue, id) ||
-           (f->timer->kind == TIMER_TASK && backlog_may_contain(f->lq->queue, id));
+           ((f->timer->kind == TIMER_TASK || f->is_rewound) &&
+            backlog_may_contain(f->lq->queue, id));
 }
 
 /* Returns true if a replay must wait at `cursor`, because the subscription has yet to receive that
@@ -471,8 +473,10 @@ scan(struct backfill *f, struct step *step, struct slice bytes)
                 step->cursor.position ||
             sequence > step->cursor.sequence || !record_publish_is_intact(&publish))
             return ST_CORRUPT;
-        step->is_past =
-            step->task != NULL && publish.fields.received_ms >= step->task->before_ms;
+        step->is_past = step->task != NULL
+                            ? publish.fields.received_ms >= step->task->before_ms
+                            : position_ends_before(&step->sub->fields.position,
+                                                   publish.fields.received_ms);
         if (step->is_past || filter_wait_ms(f, step) > 0 ||
             (is_next && is_wanted(f, step, &publish) &&
              !add_message(f, step, &publish)))
@@ -769,11 +773,17 @@ catch_up_step(struct broker *b, struct catch_up *catch_up)
         .cursor = next_retained(t, position.cursor),
     };
     uint64_t missed = step.cursor.sequence - position.cursor.sequence;
+    f->is_rewound = position_is_replaying(&position);
     if (missed == 0 && step.cursor.position < t->end.position)
         timer_set(b, f->timer, b->clock.time_ms + advance(b, f, &step));
     position.is_behind = step.cursor.sequence < t->end.sequence;
+    if (step.is_past) {
+        rewind_end(b, sub);
+        return;
+    }
     if (missed == 0 && position.is_behind)
         return;
+    position.rewind.has_gap |= missed > 0 && f->is_rewound;
     backfill_fini(b, f);
     position.cursor = step.cursor;
     position.missed += missed;

@@ -287,7 +287,8 @@ fanout_max_bytes(const struct queue *topic, unsigned count)
 
 /* Marks a subscription as behind if it would receive the message, but its queue is
  * full or its tenant has exceeded the rate limit for filter evaluation. Such a
- * subscription catches up from the archive later. Returns the message's position in
+ * subscription catches up from the archive later. A subscription also falls behind at the end of
+ * its rewind, where the catch-up pauses it. Returns the message's position in
  * the delivery order, which is after all earlier messages of the queues that receive
  * it now. */
 static uint64_t
@@ -307,6 +308,7 @@ leave_full_ones_behind(struct broker *b,
         /* fanout_check() has verified that a subscription that cannot catch up has capacity. */
         if (sub->queue == NULL || !can_catch_up(sub) ||
             (subscription_has_capacity(b, sub) && !is_out_of_pace(b, sub) &&
+             !position_ends_before(&sub->fields.position, fields->received_ms) &&
              (has_spare || subscription_is_short(b, sub)))) {
             const struct queue *q = subscription_destination(b->state, sub);
             order = q != NULL && q->next_order > order ? q->next_order : order;

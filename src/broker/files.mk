@@ -83,6 +83,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/reply_log.c src/broker/reply_log.h \
 	src/broker/resident_walk.h \
 	src/broker/retry.c src/broker/retry.h \
+	src/broker/rewind.c src/broker/rewind.h \
 	src/broker/scan.c src/broker/scan.h \
 	src/broker/scan_window.c src/broker/scan_window.h \
 	src/broker/segments.h \

@@ -2,6 +2,7 @@
 #include "broker/import_position.h"
 
 #include "base/reserved_name.h"
+#include "broker/rewind.h"
 #include "queue/digest.h"
 #include "queue/subscription.h"
 
@@ -66,6 +67,7 @@ import_position(const struct queue *topic,
         position.from_ms = frame->topic.backup_ms;
         position.cursor = topic_seek(t, position.from_ms);
     }
+    position.rewind = rewind_imported(&frame->binding.position, t);
     position.is_behind =
         position.is_paused || position.cursor.sequence < t->end.sequence;
     return position;

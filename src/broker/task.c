@@ -628,6 +628,21 @@ store_daily(struct broker *b, const struct queue *q, const struct daily_tasks *c
     batch_add(b, leader_queue_of(q), &record);
 }
 
+unsigned
+task_admit_replay(const struct broker *b, const struct queue *q)
+{
+    struct daily_tasks counts = q->daily_tasks;
+    return admit(b, q, TASK_REPLAY, &counts);
+}
+
+void
+task_count_replay(struct broker *b, const struct queue *q)
+{
+    struct daily_tasks counts = q->daily_tasks;
+    (void)admit(b, q, TASK_REPLAY, &counts);
+    store_daily(b, q, &counts);
+}
+
 /* Fills in the topic, range, cursor and total of a replay. Returns 0 or an error code. */
 static unsigned
 plan_replay(const struct broker *b,

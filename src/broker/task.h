@@ -88,6 +88,12 @@ void task_resume_replay(struct broker *b,
                         const struct queue *q,
                         const struct queue_task *task);
 
+/* Returns 0 if the limits of q allow another replay today, and otherwise an error code. */
+unsigned task_admit_replay(const struct broker *b, const struct queue *q) MUST_USE;
+
+/* Counts a replay that is not a task towards max-replays-per-day. */
+void task_count_replay(struct broker *b, const struct queue *q);
+
 /* Cancels all running tasks of the queue. */
 void task_runners_cancel(struct broker *b, struct leader_queue *lq);
 

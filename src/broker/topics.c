@@ -12,6 +12,7 @@
 #include "broker/operate.h"
 #include "broker/quota.h"
 #include "broker/retry.h"
+#include "broker/rewind.h"
 #include "broker/task.h"
 #include "queue/record_check.h"
 
@@ -355,6 +356,10 @@ set_paused(struct broker *b,
         position.cursor = sub->topic->topic->end;
     position.is_behind = true;
     position.is_paused = is_paused;
+    if (position.rewind.has_ended) {
+        position.rewind.has_ended = false;
+        position.rewind.until_ms = 0;
+    }
     batch_pin(b);
     subscription_move(b, sub, &position, true);
     audit_subscription(b, sub, is_paused ? EVENT_PAUSE : EVENT_RESUME);

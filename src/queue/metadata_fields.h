@@ -31,6 +31,7 @@
 
 /* The names of the attributes that the broker reads. */
 #define METADATA_POLICY           "Policy"
+#define METADATA_ARCHIVE_POLICY   "ArchivePolicy"
 #define METADATA_REDRIVE_ALLOW    "RedriveAllowPolicy"
 #define METADATA_THROUGHPUT_LIMIT "FifoThroughputLimit"
 /* The value of FifoThroughputLimit that requires the setting dedup-scope=key. */

@@ -165,6 +165,8 @@ record_subscription_is_valid(enum record_type type,
         (position->is_suspended && !position->is_paused) ||
         !is_cursor(position->cursor))
         return false;
+    if (position->rewind.has_ended && !position->is_paused)
+        return false;
     return type == RECORD_SUBSCRIPTION_SEEK ||
            (fields->slot < LIMIT_SUBSCRIPTIONS &&
             (fields->id.b[UUID_SIZE - 2] << 8 | fields->id.b[UUID_SIZE - 1]) ==

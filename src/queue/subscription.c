@@ -364,7 +364,9 @@ static bool
 position_fits(const struct topic *t, const struct subscription_position *position)
 {
     return position->cursor.position <= t->end.position &&
-           position->cursor.sequence <= t->end.sequence;
+           position->cursor.sequence <= t->end.sequence &&
+           position->rewind.origin.position <= t->end.position &&
+           position->rewind.origin.sequence <= t->end.sequence;
 }
 
 /* Returns true if the fields are consistent with the topic and its other subscriptions. */
@@ -533,6 +535,35 @@ get_text(struct reader *r)
     return read_slice(r, read_varint(r));
 }
 
+enum { REWIND_IS_SET = 1, REWIND_HAS_ENDED = 2, REWIND_HAS_GAP = 4 };
+
+static void
+put_rewind(struct bytes *out, const struct subscription_rewind *rewind)
+{
+    bytes_put_u8(out, (uint8_t)(rewind->is_set * REWIND_IS_SET +
+                                rewind->has_ended * REWIND_HAS_ENDED +
+                                rewind->has_gap * REWIND_HAS_GAP));
+    if (!rewind->is_set)
+        return;
+    cursor_encode(out, rewind->origin);
+    bytes_put_u64(out, rewind->until_ms);
+}
+
+static void
+get_rewind(struct reader *r, struct subscription_rewind *rewind)
+{
+    uint8_t flags = read_u8(r);
+    if (flags == 0)
+        return;
+    if ((flags & ~(REWIND_HAS_ENDED | REWIND_HAS_GAP)) != REWIND_IS_SET)
+        r->bad = true;
+    rewind->is_set = true;
+    rewind->has_ended = (flags & REWIND_HAS_ENDED) != 0;
+    rewind->has_gap = (flags & REWIND_HAS_GAP) != 0;
+    rewind->origin = cursor_decode(r);
+    rewind->until_ms = read_u64(r);
+}
+
 void
 subscription_encode(struct bytes *out,
                     enum record_type type,
@@ -549,6 +580,7 @@ subscription_encode(struct bytes *out,
     cursor_encode(out, position->cursor);
     bytes_put_u64(out, position->from_ms);
     bytes_put_u64(out, position->missed);
+    put_rewind(out, &position->rewind);
     if (type == RECORD_SUBSCRIPTION_SEEK)
         return;
     bytes_put(out, fields->id.b, UUID_SIZE);
@@ -577,6 +609,7 @@ get_position(struct reader *r, struct subscription_position *position)
     position->cursor = cursor_decode(r);
     position->from_ms = read_u64(r);
     position->missed = read_u64(r);
+    get_rewind(r, &position->rewind);
     if (state > 3)
         r->bad = true;
 }

@@ -153,6 +153,11 @@ subscription_wants(struct subscription *sub,
                    uint64_t *steps)
 {
     uint64_t from_ms = replay != NULL ? replay->from_ms : sub->fields.position.from_ms;
+    uint64_t origin = sub->fields.position.rewind.origin.sequence;
+    /* The start time of a rewind does not apply to the messages by which the subscription lags. */
+    if (replay == NULL && origin != 0 &&
+        envelope_read(publish->envelope).sequence >= origin)
+        from_ms = 0;
     if (topic_is_placeholder(publish) || publish->fields.received_ms < from_ms)
         return false;
     if (replay != NULL && replay->key_size > 0 &&
@@ -266,7 +271,9 @@ subscription_feed(struct state *s,
         }
         copy.order = order;
         copy.fields.account = q->tenant->account;
-        copy.fields.is_replayed = !uuid_is_zero(&feed->task);
+        copy.fields.is_replayed = !uuid_is_zero(&feed->task) ||
+                                  envelope_read(publish.envelope).sequence <
+                                      sub->fields.position.rewind.origin.sequence;
         struct blob *blob = message_blob_new(&copy, false);
         struct message *m = copy.fields.is_replayed
                                 ? queue_replay(s, q, &copy, blob, now_ms)

@@ -15,6 +15,20 @@ struct cursor {
     uint64_t sequence;
 };
 
+/* The latest rewind of a subscription (broker/rewind.h). It is zero if there was none. */
+struct subscription_rewind {
+    bool is_set;
+    bool
+        has_ended; /* True if the subscription is paused because it has reached until_ms. */
+    bool has_gap; /* True if messages left the archive before they were replayed. */
+    /* Where the subscription was before the rewind. The messages before this point are replayed. The
+     * later ones are new to the subscription, so from_ms does not apply to them. An import can
+     * leave this cursor zero, and it then has no effect. */
+    struct cursor origin;
+    /* If not 0, the subscription pauses at the first message that was accepted at or after this time. */
+    uint64_t until_ms;
+};
+
 /* How far a subscription has read its topic. */
 struct subscription_position {
     /* True if the subscription is paused. is_behind is then also true. */
@@ -34,7 +48,23 @@ struct subscription_position {
      * were trimmed from the archive before the subscription reached them, whether or not they
      * match its filter, and the matching messages for which there was no queue. */
     uint64_t missed;
+    struct subscription_rewind rewind;
 };
+
+/* Returns true if the subscription has been rewound and has yet to return to where it was. */
+static inline bool
+position_is_replaying(const struct subscription_position *position)
+{
+    return position->is_behind &&
+           position->cursor.sequence < position->rewind.origin.sequence;
+}
+
+/* Returns true if the subscription must pause before a message that was accepted at this time. */
+static inline bool
+position_ends_before(const struct subscription_position *position, uint64_t received_ms)
+{
+    return position->rewind.until_ms != 0 && received_ms >= position->rewind.until_ms;
+}
 
 /* The properties of a subscription that its owner can change. The slices are borrowed. */
 struct subscription_options {

@@ -139,7 +139,9 @@ struct api_queue {
     uint64_t waiting;    /* The messages that are ready for delivery. */
     uint64_t delayed;
     uint64_t in_flight;
-    uint64_t dead;          /* The dead letters stored in this queue itself. */
+    uint64_t dead; /* The dead letters stored in this queue itself. */
+    uint64_t
+        archive_since_ms; /* For a topic, the time from which its archive is complete. */
     uint32_t subscriptions; /* For a topic, the number of its subscriptions. */
 };
 

@@ -1,5 +1,6 @@
 /* Encodes and decodes the description of a subscription. The encoding is three bytes for
- * `sets`, is_raw and filters_body, then the id, and then each text after its u32 size. */
+ * `sets`, is_raw and filters_body, then the id, and then each text after its u32 size. A
+ * replay_policy that is not empty is followed by its two times and its status. */
 #include "rpc/api_subscription.h"
 
 void
@@ -16,6 +17,12 @@ api_subscription_put(struct bytes *out, const struct api_subscription *s)
     bytes_put_block(out, s->endpoint);
     bytes_put_block(out, s->redrive_policy);
     bytes_put_block(out, s->principal);
+    bytes_put_block(out, s->replay_policy);
+    if (s->replay_policy.size == 0)
+        return;
+    bytes_put_u64(out, s->replay_from_ms);
+    bytes_put_u64(out, s->replay_until_ms);
+    bytes_put_u8(out, s->replay_status);
 }
 
 bool
@@ -32,6 +39,13 @@ api_subscription_next(struct reader *r, struct api_subscription *ret_subscriptio
     s.endpoint = read_block(r, UINT16_MAX);
     s.redrive_policy = read_block(r, UINT16_MAX);
     s.principal = read_block(r, UINT16_MAX);
+    s.replay_policy = read_block(r, UINT16_MAX);
+    if (s.replay_policy.size > 0) {
+        s.replay_from_ms = read_u64(r);
+        s.replay_until_ms = read_u64(r);
+        s.replay_status = read_u8(r);
+        r->bad |= s.replay_status > API_REPLAY_FAILED;
+    }
     *ret_subscription = r->bad ? (struct api_subscription){.sets = 0} : s;
     return !r->bad;
 }

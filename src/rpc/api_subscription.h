@@ -13,6 +13,14 @@ enum api_subscription_property {
     API_SETS_SCOPE = 1 << 1,
     API_SETS_POLICY = 1 << 2,
     API_SETS_FALLBACK = 1 << 3, /* Covers `fallback` and redrive_policy. */
+    API_SETS_REPLAY = 1 << 4,   /* Covers replay_policy and its two times. */
+};
+
+enum api_replay_status {
+    API_REPLAY_PENDING,
+    API_REPLAY_RUNNING,
+    API_REPLAY_COMPLETED,
+    API_REPLAY_FAILED,
 };
 
 /* The slices are borrowed. */
@@ -34,6 +42,12 @@ struct api_subscription {
     struct slice
         redrive_policy;     /* The JSON text in which the client named `fallback`. */
     struct slice principal; /* The id of the access key that subscribed. */
+    /* The JSON text in which the client asked for a rewind (broker/rewind.h), or empty. The
+     * remaining fields are valid only with such a text. */
+    struct slice replay_policy;
+    uint64_t replay_from_ms;  /* Only in a request. */
+    uint64_t replay_until_ms; /* Only in a request. 0 if the replay has no end. */
+    uint8_t replay_status;    /* In a reply, an enum api_replay_status. */
 };
 
 /* Appends the encoded description. */

@@ -278,6 +278,7 @@ code_queue(struct codec *c, struct api_queue *q)
     CODE(c, q->delayed);
     CODE(c, q->in_flight);
     CODE(c, q->dead);
+    CODE(c, q->archive_since_ms);
     CODE(c, q->subscriptions);
 }
 

@@ -266,3 +266,119 @@ test("topics and subscriptions count against max-queues", async () => {
   await refused("403 SubscriptionLimitExceeded", /max-queues/, "Subscribe", subscription("limited", "limited-2"), limited);
   await refused("403 TopicLimitExceeded", /max-queues/, "CreateTopic", { Name: "limited-2" }, limited);
 });
+
+test("a quiet group overtakes a noisy one in a standard queue", async () => {
+  await Promise.all([createTopic("fair"), createQueue("fair")]);
+  await subscribe("fair", "fair", { RawMessageDelivery: "true" });
+  const noisy = batch(Array(10).fill({ Message: "noisy", MessageGroupId: "noisy" }));
+  for (let i = 0; i < 3; i++) await sns("PublishBatch", { TopicArn: topicArn("fair"), ...noisy });
+  assert.equal((await bodies("fair")).length, 10);
+  await publish("fair", "published", { MessageGroupId: "a" });
+  await sqsCall("SendMessage", "fair", { MessageBody: "sent", MessageGroupId: "b" });
+  assert.deepEqual((await bodies("fair")).slice(0, 3), ["published", "sent", "noisy"]);
+});
+
+test("a QueueUrl may end in a slash", async () => {
+  await createQueue("slash");
+  await sqsCall("SendMessage", "slash/", { MessageBody: "x" });
+  assert.deepEqual(await bodies("slash/"), ["x"]);
+});
+
+test("a missing queue is reported before an invalid receipt handle or batch entry", async () => {
+  await createQueue("present");
+  const entry = { ReceiptHandle: "nonsense", VisibilityTimeout: 1 };
+  const entries = { Entries: [{ Id: "a", ...entry }] };
+  const requests = { DeleteMessage: entry, ChangeMessageVisibility: entry, DeleteMessageBatch: entries, ChangeMessageVisibilityBatch: entries,
+    SendMessageBatch: { Entries: [{ Id: "a", MessageBody: "x", DelaySeconds: -1 }] } };
+  for (const [action, fields] of Object.entries(requests)) {
+    assert.match((await sqsCall(action, "absent", fields)).text, /QueueDoesNotExist/, action);
+    assert.match((await sqsCall(action, "present", fields)).text, action === "SendMessageBatch" ? /Failed.*DelaySeconds/ : /ReceiptHandleIsInvalid.*nonsense/);
+  }
+});
+
+const ARCHIVED = { FifoTopic: "true", ContentBasedDeduplication: "true", ArchivePolicy: { MessageRetentionPeriod: 1 } };
+const replayPolicy = (StartingPoint, EndingPoint) => JSON.stringify({ PointType: "Timestamp", StartingPoint, EndingPoint });
+
+test("a topic with an ArchivePolicy cannot be deleted", async () => {
+  for (const AttributeValue of ["{}", ""]) {
+    const TopicArn = await createTopic("protected.fifo", ARCHIVED);
+    await refused("400 InvalidState", /ArchivePolicy/, "DeleteTopic", { TopicArn });
+    await sns("SetTopicAttributes", { TopicArn, AttributeName: "ArchivePolicy", AttributeValue });
+    assert.equal((await attributesOf("GetTopicAttributes", { TopicArn })).BeginningArchiveTime, undefined);
+    await sns("DeleteTopic", { TopicArn });
+  }
+});
+
+test("a ReplayPolicy delivers archived messages before new ones, and pauses at its EndingPoint", async () => {
+  const name = "replay.fifo";
+  const TopicArn = await createTopic(name, ARCHIVED);
+  const start = (await attributesOf("GetTopicAttributes", { TopicArn })).BeginningArchiveTime;
+  const send = (body) => publish(name, body, { MessageGroupId: "g" });
+  const times = {};
+  /** Consumes the expected bodies. An asterisk marks a replayed message. */
+  async function consume(...expected) {
+    const got = [];
+    await until(async () => {
+      for (const { Body, ReceiptHandle } of await receive(name)) {
+        const { Message, Replayed, Timestamp } = JSON.parse(Body);
+        got.push(Message + (Replayed ? "*" : ""));
+        assert.equal(Timestamp, times[Message] ??= Timestamp);
+        await sqsCall("DeleteMessage", name, { ReceiptHandle });
+      }
+      return got.length >= expected.length;
+    });
+    assert.deepEqual(got, expected);
+  }
+  await send("a");
+  const SubscriptionArn = await subscribe(name, name, { ReplayPolicy: replayPolicy(start) });
+  const status = async () => (await attributesOf("GetSubscriptionAttributes", { SubscriptionArn })).ReplayStatus;
+  const replay = (...points) => change(SubscriptionArn, "ReplayPolicy", replayPolicy(...points));
+  const paused = () => until(async () => (await t.json(`subscription list --queue ${name}`)).subscriptions[0].state === "paused");
+  assert.equal(await status(), "Pending");
+  await send("b");
+  await createQueue(name);
+  await consume("a*", "b");
+  assert.equal(await status(), "Completed");
+  await subscribe(name, name, { ReplayPolicy: replayPolicy(start) }); // This starts nothing.
+  await send("c");
+  await consume("c");
+
+  const afterB = new Date(Date.parse(times.b) + 1).toISOString();
+  await sns(...replay(start, afterB));
+  await send("d");
+  await paused();
+  await consume("a*", "b*");
+  assert.equal(await status(), "Completed");
+  await sns(...replay(afterB));
+  await send("e");
+  await consume("c*", "d*", "e");
+
+  await send("f");
+  await sns(...replay(afterB));
+  assert.equal(await status(), "In Progress"); // The replay of f waits for the original.
+  await until(async () => (await sqsCall("GetQueueAttributes", name, { AttributeNames: ["ApproximateNumberOfMessages"] })).text.includes('"4"'));
+  await send("g");
+  await sns(...change(SubscriptionArn, "ReplayPolicy", "{}"));
+  await consume("f", "c*", "d*", "e*", "g");
+  assert.equal(await status(), undefined);
+});
+
+test("a ReplayPolicy counts against max-replays-per-day", async () => {
+  const TopicArn = await createTopic("daily.fifo", ARCHIVED);
+  await t.json("subscription create daily --topic daily.fifo max-replays-per-day=1");
+  const [arn] = texts(await sns("ListSubscriptionsByTopic", { TopicArn }), "SubscriptionArn");
+  const replay = change(arn, "ReplayPolicy", replayPolicy(new Date()));
+  await sns(...replay);
+  await refused("403 ReplayLimitExceeded", /day|daily/, ...replay);
+});
+
+test("an invalid ReplayPolicy creates no subscription", async () => {
+  const TopicArn = await createTopic("strict.fifo", ARCHIVED);
+  const now = new Date().toISOString();
+  for (const [ReplayPolicy, reason] of [["[", /JSON/], [{ StartingPoint: now }, /PointType/], [replayPolicy("now"), /StartingPoint/],
+    [replayPolicy(now, "2001-01-01"), /EndingPoint/], [replayPolicy("2001-01-01"), /BeginningArchiveTime/], [replayPolicy("2999-01-01"), /BeginningArchiveTime/]])
+    await refused("400 InvalidParameter", reason, "Subscribe", subscription("strict.fifo", "q", { ReplayPolicy }));
+  await sns("SetTopicAttributes", { TopicArn, AttributeName: "ArchivePolicy", AttributeValue: "{}" });
+  await refused("400 InvalidParameter", /ArchivePolicy/, "Subscribe", subscription("strict.fifo", "q", { ReplayPolicy: replayPolicy(now) }));
+  assert.equal((await attributesOf("GetTopicAttributes", { TopicArn })).SubscriptionsConfirmed, "0");
+});

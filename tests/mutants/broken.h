@@ -139,6 +139,7 @@ enum broken {
     BROKEN_RESUME_LAG,
     BROKEN_COPY_RETURNS,
     BROKEN_GRANT,
+    BROKEN_REWIND_LAG,
 
     BROKEN_BACKLOG_SYNC, /* The paging mutants, which tests/sim/mutant.c describes. */
     BROKEN_REMOVAL,

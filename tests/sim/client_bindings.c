@@ -5,6 +5,7 @@
 #include "broker/audit.h"
 #include "broker/grants.h"
 #include "broker/internal.h"
+#include "broker/rewind.h"
 #include "broker/task.h"
 #include "broker/topics.h"
 
@@ -197,6 +198,20 @@ bind_queue(struct sim *s,
         bound_excuse_from(s, subscription_find(topic, name), 0);
 }
 
+/* Only a subscription that has reached the end of a rewind may skip messages. */
+static void
+rewind_randomly(struct sim *s, struct broker *b, const struct subscription *sub)
+{
+    uint64_t from_ms = sub->topic->topic->last_ms - sim_range(s, 0, 500);
+    if (sim_chance(s, 200)) {
+        rewind_cancel(b, sub);
+    } else if (rewind_check(b, sub->topic, sub->fields.queue, from_ms) == 0) {
+        if (sub->fields.position.rewind.has_ended)
+            excuse_lag(s, sub);
+        rewind_start(b, sub, from_ms, sim_chance(s, 300) ? from_ms + 300 : 0);
+    }
+}
+
 static void
 change(struct sim *s,
        struct broker *b,
@@ -218,6 +233,8 @@ change(struct sim *s,
         (void)!broker_set_subscription(b, sub, &options);
     else if (action == 2 && has_archive(sub->topic) && sub->queue != NULL)
         (void)!broker_start_task(b, sub->queue, &replay);
+    else if (action >= 23)
+        rewind_randomly(s, b, sub);
     else if (broker_adopt_binding(b, &sub))
         broker_set_paused(b, sub, action <= 6);
 }

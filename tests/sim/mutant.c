@@ -401,6 +401,9 @@ static const struct mutant mutants[] = {
     {.name = "binding-outlives-key",
      .what = "a binding is not suspended when its access key is deleted",
      .broken = BROKEN_GRANT},
+    {.name = "rewind-skips-lag",
+     .what = "a rewind forgets the messages by which a subscription lags",
+     .broken = BROKEN_REWIND_LAG},
     /* The mutants of accounts and of the limits of dead-letter queues. */
     {.name = "account-rollback",
      .what = "a rollback refunds an archived message to the wrong account",

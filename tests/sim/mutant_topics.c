@@ -144,6 +144,9 @@ __wrap_subscription_move(struct broker *b,
     if (checker_world()->bound != NULL && sub->fields.position.is_paused &&
         !position->is_paused && mutant_breaks(BROKEN_RESUME_LAG))
         changed.cursor = sub->topic->topic->end;
+    if (position->rewind.is_set && position->from_ms != sub->fields.position.from_ms &&
+        mutant_breaks(BROKEN_REWIND_LAG))
+        changed.rewind.origin = sub->topic->topic->end;
     __real_subscription_move(b, sub, &changed, is_sync);
 }
 

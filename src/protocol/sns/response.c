@@ -33,6 +33,8 @@ static const struct {
     [SNS_BATCH_SIZE] = {"BatchRequestTooLong", 400},
     [SNS_TOPIC_LIMIT] = {"TopicLimitExceeded", 403},
     [SNS_SUBSCRIPTION_LIMIT] = {"SubscriptionLimitExceeded", 403},
+    [SNS_REPLAY_LIMIT] = {"ReplayLimitExceeded", 403},
+    [SNS_STATE] = {"InvalidState", 400},
     [SNS_TAG_LIMIT] = {"TagLimitExceeded", 400},
     /* Every AWS SDK retries after this code. */
     [SNS_RATE_LIMIT] = {"Throttling", 400},

@@ -1,5 +1,6 @@
 /* Implements the SNS actions on subscriptions. Only the protocol sqs is supported. The broker checks
  * the permissions for these actions (broker/api_subscription.c). */
+#include "base/calendar.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "filter/predicate.h"
@@ -7,6 +8,10 @@
 #include "protocol/sqs/internal.h"
 #include "rpc/api_subscription.h"
 
+#include <string.h>
+
+#define REPLAY_POLICY_BYTES  512
+#define TIME_BYTES           40
 #define ARN_BYTES            512
 #define REDRIVE_POLICY_BYTES 2048
 /* The text that precedes the name of an attribute in the errors of Subscribe. */
@@ -66,6 +71,64 @@ set_redrive_policy(struct sns_exchange *e,
            sns_fail(e, SNS_PARAMETER, "%sRedrivePolicy: %s", reason_prefix, reason);
 }
 
+/* Parses a member of a ReplayPolicy that has an absolute time. `member` may be NULL. */
+static bool
+parse_point(const struct json_member *member, uint64_t *ret_ms)
+{
+    char text[TIME_BYTES + 2] = "";
+    if (member == NULL || member->type != JSON_STRING ||
+        member->value.size > TIME_BYTES)
+        return false;
+    memcpy(text, member->value.data, member->value.size);
+    if (calendar_parse(text, 0, ret_ms) == ST_OK)
+        return *ret_ms > 0;
+    text[member->value.size] = 'Z'; /* A time without a zone is in UTC. */
+    return calendar_parse(text, 0, ret_ms) == ST_OK && *ret_ms > 0;
+}
+
+/* Stores the times of a ReplayPolicy in *s. Returns NULL, or the reason why the policy is invalid. */
+static const char *
+read_replay_policy(const struct json_object *policy, struct api_subscription *s)
+{
+    const struct json_member *type = json_find(policy, "PointType");
+    const struct json_member *end = json_find(policy, "EndingPoint");
+    if (type == NULL || !sns_is_text(type->value, "Timestamp"))
+        return "PointType must be Timestamp.";
+    if (!parse_point(json_find(policy, "StartingPoint"), &s->replay_from_ms))
+        return "StartingPoint must be a time such as 2026-11-09T10:00:00.000Z.";
+    if (end != NULL && end->type != JSON_NULL &&
+        (!parse_point(end, &s->replay_until_ms) ||
+         s->replay_until_ms < s->replay_from_ms))
+        return "EndingPoint must be a time that is not before StartingPoint.";
+    if (policy->count > (end == NULL ? 2u : 3u))
+        return "The only members are PointType, StartingPoint and EndingPoint.";
+    return NULL;
+}
+
+static bool
+set_replay_policy(struct sns_exchange *e,
+                  const char *reason_prefix,
+                  struct slice value,
+                  struct api_subscription *s)
+{
+    struct json_object policy;
+    const char *reason = NULL;
+    s->sets |= API_SETS_REPLAY;
+    if (value.size == 0)
+        return true;
+    json_object_init(&policy);
+    if (value.size > REPLAY_POLICY_BYTES ||
+        json_parse(&policy, value) != JSON_IS_OBJECT) {
+        reason = "The value must be a JSON object of at most 512 bytes.";
+    } else if (policy.count > 0) {
+        s->replay_policy = value;
+        reason = read_replay_policy(&policy, s);
+    }
+    json_object_fini(&policy);
+    return reason == NULL ||
+           sns_fail(e, SNS_PARAMETER, "%sReplayPolicy: %s", reason_prefix, reason);
+}
+
 /* Adds one attribute to *s. A filter policy is not validated yet, because its rules depend on
  * another attribute. */
 static bool
@@ -99,8 +162,9 @@ assign(struct sns_exchange *e,
     }
     if (sns_is_text(name, "RedrivePolicy"))
         return set_redrive_policy(e, reason_prefix, value, s);
-    bool is_replay = sns_is_text(name, "ReplayPolicy");
-    if (!is_replay && !sns_is_text(name, "DeliveryPolicy") &&
+    if (sns_is_text(name, "ReplayPolicy"))
+        return set_replay_policy(e, reason_prefix, value, s);
+    if (!sns_is_text(name, "DeliveryPolicy") &&
         !sns_is_text(name, "SubscriptionRoleArn"))
         return sns_fail(
             e, SNS_PARAMETER,
@@ -108,10 +172,9 @@ assign(struct sns_exchange *e,
             "be set",
             reason_prefix, QUOTED(name));
     return value.size == 0 || sns_is_text(value, "{}") ||
-           sns_fail(e, SNS_PARAMETER, "%s%.*s: %s", reason_prefix, QUOTED(name),
-                    is_replay ? "The attribute is not supported. Use the command "
-                                "'holdfastctl replay start'."
-                              : "The attribute does not apply to the protocol sqs.");
+           sns_fail(e, SNS_PARAMETER,
+                    "%s%.*s: The attribute does not apply to the protocol sqs.",
+                    reason_prefix, QUOTED(name));
 }
 
 /* Validates s->policy in the given language, so that the leader spends no time on most invalid
@@ -166,6 +229,18 @@ fail_change(struct sns_exchange *e,
                         "%sRedrivePolicy: If the subscribed queue is a FIFO queue, its "
                         "dead-letter queue must be one too.",
                         reason_prefix);
+    case FAILURE_SETTING:
+        return sns_fail(
+            e, SNS_PARAMETER,
+            "%sReplayPolicy: The topic must be a FIFO topic with an ArchivePolicy.",
+            reason_prefix);
+    case FAILURE_RANGE:
+        return sns_fail(e, SNS_PARAMETER,
+                        "%sReplayPolicy: StartingPoint must be between the topic's "
+                        "BeginningArchiveTime and now.",
+                        reason_prefix);
+    case FAILURE_DAY_LIMIT:
+        return sns_fail(e, SNS_REPLAY_LIMIT, "%s", failure_text(request->code));
     case FAILURE_NAME:
         return sns_fail(
             e, SNS_PARAMETER,
@@ -212,10 +287,12 @@ sns_subscribe_request(struct sns_exchange *e)
     for (size_t i = 0; i < count; i++)
         if (!assign(e, SUBSCRIBE_REASON, rows[i].fields[0], rows[i].fields[1], &s))
             return NULL;
-    /* Treat an empty FilterPolicy or RedrivePolicy as omitted, so that it does not
+    /* Treat an empty policy of any kind as omitted, so that it does not
      * conflict with the value in an existing subscription. */
     if (s.policy.size == 0)
         s.sets &= (uint8_t)~API_SETS_POLICY;
+    if (s.replay_policy.size == 0)
+        s.sets &= (uint8_t)~API_SETS_REPLAY;
     if (s.fallback.size == 0)
         s.sets &= (uint8_t)~API_SETS_FALLBACK;
     if (!check_policy(e, SUBSCRIBE_REASON,
@@ -367,6 +444,14 @@ sns_get_subscription_respond(struct sns_exchange *e, const struct api_request *r
         bytes_clear(principal);
         bytes_printf(principal, SNS_USER_ARN "%.*s", QUOTED(s.principal));
         sns_put_entry(e, "SubscriptionPrincipal", sns_contents(principal));
+    }
+    if (s.replay_policy.size > 0) {
+        static const char *const statuses[] = {[API_REPLAY_PENDING] = "Pending",
+                                               [API_REPLAY_RUNNING] = "In Progress",
+                                               [API_REPLAY_COMPLETED] = "Completed",
+                                               [API_REPLAY_FAILED] = "Failed"};
+        sns_put_entry(e, "ReplayPolicy", s.replay_policy);
+        sns_put_entry(e, "ReplayStatus", slice_from_text(statuses[s.replay_status]));
     }
     if (s.policy.size > 0) {
         sns_put_entry(e, "FilterPolicy", s.policy);

@@ -2,6 +2,7 @@
  *
  * An attribute that has an effect is a setting of the topic. The other attributes are stored in
  * the topic's metadata (queue/metadata_fields.h), and are returned as the client gave them. */
+#include "base/calendar.h"
 #include "base/json.h"
 #include "protocol/sns/internal.h"
 #include "protocol/sqs/internal.h"
@@ -224,7 +225,7 @@ static const struct topic_attribute attributes[] = {
     {MAX_SIZE, set_max_size, false, false},
     {"ContentBasedDeduplication", set_content_dedup, false, false},
     {SCOPE, set_scope, true, false},
-    {"ArchivePolicy", set_archive_policy, true, true},
+    {METADATA_ARCHIVE_POLICY, set_archive_policy, true, true},
     FEEDBACK("Application"),
     FEEDBACK("Firehose"),
     FEEDBACK("HTTP"),
@@ -364,7 +365,8 @@ sns_set_topic_request(struct sns_exchange *e)
     struct slice name = params_get(e->params, "AttributeName");
     /* A shorter ArchivePolicy deletes messages, so it needs the same permission as deleting the
      * topic. */
-    uint8_t needed = sns_is_text(name, "ArchivePolicy") ? ACCESS_ADMIN : ACCESS_TO_SET;
+    uint8_t needed =
+        sns_is_text(name, METADATA_ARCHIVE_POLICY) ? ACCESS_ADMIN : ACCESS_TO_SET;
     struct api_request *request = sns_read_topic(e, "TopicArn")
                                       ? sns_request_new(e, API_TOPIC_SET, needed, 0)
                                       : NULL;
@@ -437,6 +439,12 @@ sns_get_topic_respond(struct sns_exchange *e, const struct api_request *request)
     put_string(e, "SubscriptionsPending", "0");
     put_string(e, "SubscriptionsDeleted", "0");
     put_settings(e, request->info->settings, map);
+    if (has_entry(map, METADATA_ARCHIVE_POLICY)) {
+        struct bytes *text = &e->thread_context->scratch;
+        bytes_clear(text);
+        calendar_put(text, request->info->archive_since_ms);
+        sns_put_entry(e, "BeginningArchiveTime", sns_contents(text));
+    }
     for (size_t i = 0; i < ATTRIBUTE_COUNT; i++) {
         struct slice value = metadata_attribute(map, attributes[i].name);
         if (attributes[i].is_returned_as_stored && value.size > 0)
@@ -457,6 +465,10 @@ sns_delete_topic_request(struct sns_exchange *e)
 bool
 sns_delete_topic_respond(struct sns_exchange *e, const struct api_request *request)
 {
+    if (request->code == FAILURE_SETTING)
+        return sns_fail(e, SNS_STATE,
+                        "Cannot delete a topic with an ArchivePolicy. Set that "
+                        "attribute to {} first.");
     return request->code == 0 || request->code == FAILURE_NO_TOPIC ||
            sns_fail_code(e, request->code);
 }

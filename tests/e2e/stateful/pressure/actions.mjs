@@ -262,6 +262,19 @@ export const ACTIONS = {
     return repeat(4 * volume / width / 250000, () => tenant.sqs("SendMessage", topic, { MessageBody: text(250000) }));
   },
 
+  async "topic sns replay"({ tenant, name, volume, repeat }) {
+    const [Name, queues] = [name("rewound.fifo"), 10];
+    const TopicArn = arn("sns", Name);
+    const attribute = (n, key, value) => ({ [`Attributes.entry.${n}.key`]: key, [`Attributes.entry.${n}.value`]: JSON.stringify(value) });
+    const policy = attribute(1, "ReplayPolicy", { PointType: "Timestamp", StartingPoint: new Date() });
+    await tenant.sns("CreateTopic", { Name, ...attribute(1, "FifoTopic", true), ...attribute(2, "ArchivePolicy", { MessageRetentionPeriod: 1 }) });
+    let id = 0;
+    await repeat(volume / queues / 200000, () => tenant.sns("Publish", { TopicArn, Message: text(200000), MessageGroupId: "g", MessageDeduplicationId: id++ }));
+    for (let i = 0; i < queues; i++) {
+      await tenant.sqs("CreateQueue", undefined, { QueueName: name(`rewound${i}`) });
+      await tenant.sns("Subscribe", { TopicArn, Protocol: "sqs", Endpoint: arn("sqs", name(`rewound${i}`)), ...policy });
+    }
+  },
   async "topic sns"({ tenant, name, volume, repeat }) {
     const [TopicArn, queues] = [arn("sns", name("sns")), 30];
     await tenant.sns("CreateTopic", { Name: name("sns") });

@@ -1,0 +1,102 @@
+/* Starts and ends rewinds. Their whole state is in the subscription's position, so a new leader
+ * continues them like any other catch-up. */
+#include "broker/rewind.h"
+
+#include "broker/backfill.h"
+#include "broker/internal.h"
+#include "broker/task.h"
+#include "broker/topics.h"
+
+unsigned
+rewind_check(const struct broker *b,
+             const struct queue *topic,
+             struct slice queue,
+             uint64_t from_ms)
+{
+    const struct queue *q = state_queue_by_name(b->state, queue);
+    if (topic->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 ||
+        !topic_reaches_back(b, topic, from_ms))
+        return FAILURE_RANGE;
+    return q == NULL ? 0 : task_admit_replay(b, q);
+}
+
+/* Returns the position before the first message that is new to the subscription. */
+static struct subscription_position
+without_rewind(const struct subscription *sub)
+{
+    struct subscription_position position = sub->fields.position;
+    if (position.is_behind &&
+        position.cursor.position < position.rewind.origin.position)
+        position.cursor = position.rewind.origin;
+    else if (!position.is_behind)
+        position.cursor = sub->topic->topic->end;
+    position.is_paused = position.is_paused && !position.rewind.has_ended;
+    position.from_ms = 0;
+    position.rewind = (struct subscription_rewind){.is_set = false};
+    return position;
+}
+
+static void
+seek(struct broker *b,
+     const struct subscription *sub,
+     const struct subscription_position *position)
+{
+    catch_up_drop(b, sub); /* Its pending read is for the old cursor. */
+    subscription_move(b, sub, position, true);
+}
+
+void
+rewind_start(struct broker *b,
+             const struct subscription *sub,
+             uint64_t from_ms,
+             uint64_t until_ms)
+{
+    const struct topic *t = sub->topic->topic;
+    struct subscription_position position = without_rewind(sub);
+    struct cursor start = topic_seek(t, from_ms);
+    /* The owner of a subscription that has ended chooses where it continues. Any other subscription
+     * must still get the messages by which it lags. */
+    if (sub->fields.position.rewind.has_ended)
+        position.cursor = t->end;
+    position.rewind = (struct subscription_rewind){
+        .is_set = true, .origin = position.cursor, .until_ms = until_ms};
+    if (start.sequence < position.cursor.sequence)
+        position.cursor = start;
+    position.is_behind = true;
+    position.from_ms = min_u64(from_ms, b->clock.time_ms);
+    batch_pin(b);
+    seek(b, sub, &position);
+    if (sub->queue != NULL)
+        task_count_replay(b, sub->queue);
+    batch_unpin(b);
+}
+
+void
+rewind_cancel(struct broker *b, const struct subscription *sub)
+{
+    struct subscription_position position = without_rewind(sub);
+    if (sub->fields.position.rewind.is_set)
+        seek(b, sub, &position);
+}
+
+void
+rewind_end(struct broker *b, const struct subscription *sub)
+{
+    batch_pin(b);
+    broker_set_paused(b, sub, true);
+    struct subscription_position position = sub->fields.position;
+    position.rewind.has_ended = true;
+    subscription_move(b, sub, &position, true);
+    batch_unpin(b);
+}
+
+/* The exported cursors may mean nothing in t, so an unfinished replay extends to the end of t. Its
+ * origin gets no byte position, so that without_rewind() cannot skip new messages. */
+struct subscription_rewind
+rewind_imported(const struct subscription_position *from, const struct topic *t)
+{
+    struct subscription_rewind rewind = from->rewind;
+    rewind.origin =
+        (struct cursor){.sequence = position_is_replaying(from) ? t->end.sequence : 0};
+    return rewind;
+}
