@@ -519,6 +519,36 @@ select_largest_shared(struct selector *s, const struct message *const *samples)
     return false;
 }
 
+/* Selects a large key among the newest messages of a `fair` queue, if the key waits behind a shared
+ * segment. A deep shared stream would otherwise take the key's whole backlog as it arrives, and no
+ * later key could overtake it. */
+static bool
+select_arriving_key(const struct selector *s)
+{
+    if (s->q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR || s->scope == SELECT_BLOCKED)
+        return false;
+    struct selector any_depth = *s;
+    any_depth.scope = SELECT_ANY;
+    const struct backlog_segment *shared =
+        backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
+    const struct tree_node *n = tree_last(&s->q->waiting);
+    for (unsigned i = 0; n != NULL && i < KEY_ATTEMPTS; i++, n = tree_prev(n)) {
+        const struct message *m = CONTAINER_OF(n, struct message, in_waiting);
+        if (m->fields.key_size == 0 || is_delayed(s, m))
+            continue;
+        const struct tree *members = members_of(m);
+        struct candidates c = {.stream = backlog_stream_of(m, true),
+                               .walk = {WALK_KEY, tree_last(members)}};
+        uint64_t min_bytes =
+            max_u64(min_key_bytes(s, &c.stream), s->b->pager.limits.key_bytes);
+        if (members->count * message_cost_bytes(m) >= min_bytes &&
+            backlog_precedes(shared, keys_member_message(tree_first(members))) &&
+            select_candidates(&any_depth, &c))
+            return true;
+    }
+    return false;
+}
+
 static bool
 select_waiting(struct selector *s)
 {
@@ -528,7 +558,7 @@ select_waiting(struct selector *s)
     for (unsigned i = 0; i < SAMPLES; i++)
         samples[i] = sample_at(s, i);
     return (keys_are_active(s->q) && select_large_key(s, samples)) ||
-           select_largest_shared(s, samples);
+           select_arriving_key(s) || select_largest_shared(s, samples);
 }
 
 bool
