@@ -270,10 +270,12 @@ export const ACTIONS = {
     await tenant.sns("CreateTopic", { Name, ...attribute(1, "FifoTopic", true), ...attribute(2, "ArchivePolicy", { MessageRetentionPeriod: 1 }) });
     let id = 0;
     await repeat(volume / queues / 200000, () => tenant.sns("Publish", { TopicArn, Message: text(200000), MessageGroupId: "g", MessageDeduplicationId: id++ }));
-    for (let i = 0; i < queues; i++) {
-      await tenant.sqs("CreateQueue", undefined, { QueueName: name(`rewound${i}`) });
-      await tenant.sns("Subscribe", { TopicArn, Protocol: "sqs", Endpoint: arn("sqs", name(`rewound${i}`)), ...policy });
-    }
+    let count = 0;
+    return repeat(queues, async () => {
+      const QueueName = name(`rewound${count++}`);
+      await tenant.sqs("CreateQueue", undefined, { QueueName });
+      return tenant.sns("Subscribe", { TopicArn, Protocol: "sqs", Endpoint: arn("sqs", QueueName), ...policy });
+    });
   },
   async "topic sns"({ tenant, name, volume, repeat }) {
     const [TopicArn, queues] = [arn("sns", name("sns")), 30];
