@@ -386,13 +386,30 @@ share_window(const struct step *s, struct window window)
     return is_slow && bytes < window.low_bytes ? (struct window){bytes, bytes} : window;
 }
 
+/* Reads beyond a key's read-ahead window for a selective consumer of a `fair` queue, which may take
+ * any message of the key. Returns false if that is not needed or not allowed. */
+static bool
+plan_key_search(struct step *s, struct backlog_segment *g)
+{
+    if (s->q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR ||
+        !selective_is_starved(s->lq) || !is_due(g, s->now_ms))
+        return false;
+    if (!pager_may_look_ahead(s->b, s->q)) {
+        s->lq->pager.look_ahead_until_ms = s->now_ms + REPORT_MS;
+        return false;
+    }
+    (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, adapt_window(s, g));
+    return true;
+}
+
 /* Plans the key stream whose first segment is g. Each key has its own read-ahead
  * window. */
 static void
 plan_key(struct step *s, struct backlog_segment *g)
 {
     struct slice key = backlog_stream_key(&g->stream);
-    if (!is_due(g, s->now_ms + LEAD_MS) || is_fetching(s->in, g))
+    if (!is_due(g, s->now_ms + LEAD_MS) || is_fetching(s->in, g) ||
+        plan_key_search(s, g))
         return;
     const struct tree *members = keys_members(s->q, key, g->stream.priority);
     struct resident_walk walk = {WALK_KEY,

@@ -135,7 +135,8 @@ is_in_front(const struct candidates *c, const struct message *m)
 
 /* Returns true if m may be selected for page-out. While the queue has consumers, a
  * message that was read ahead for them may be paged out only to a segment of its own
- * message key, and not to a segment that all keys share. */
+ * message key, and not to a segment that all keys share. Not even that is allowed while a
+ * selective consumer searches a `fair` queue, because the message would be read back at once. */
 static bool
 is_candidate(const struct selector *s,
              const struct candidates *c,
@@ -145,7 +146,8 @@ is_candidate(const struct selector *s,
         is_delayed(s, m) != c->is_delayed)
         return false;
     if (c->stream.key_size > 0)
-        return true;
+        return !m->is_read_ahead || s->lq->ready_selective == 0 ||
+               s->q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR;
     /* A requeued message keeps its place in an `ordered` queue, so it would be read back at once. */
     if (c->stream.kind == BACKLOG_ORDERED &&
         m->deliveries != m->delivery.deliveries_before)

@@ -491,6 +491,9 @@ keys_segment_changed(struct queue *q, struct slice key)
             set_state(q->keys, subqueue, SUBQUEUE_ELIGIBLE);
         report_first(q, subqueue);
     }
+    /* In `fair` mode, any message of the key may have become selectable. */
+    if (group != NULL && q->keys->mode == KEY_MODE_FAIR && q->waiting_changes != NULL)
+        waiting_report_all(q->waiting_changes);
 }
 
 void
@@ -687,8 +690,10 @@ keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now
 bool
 keys_is_next(const struct message *m, uint64_t now_ms)
 {
-    const struct subqueue *subqueue = *find_subqueue(m->queue->keys, m->key, m);
-    return subqueue->state != SUBQUEUE_BLOCKED && first_of(subqueue) == m &&
+    const struct keys *keys = m->queue->keys;
+    const struct subqueue *subqueue = *find_subqueue(keys, m->key, m);
+    return subqueue->state != SUBQUEUE_BLOCKED &&
+           (first_of(subqueue) == m || keys->mode == KEY_MODE_FAIR) &&
            !is_behind_own_key(m->queue, m, now_ms);
 }
 

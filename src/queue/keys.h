@@ -86,7 +86,7 @@ keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now
 
 /* Returns true if the waiting message m is the next one of its message key, and that key may have
  * another message in flight. Returns false if, at now_ms, m must wait for paged-out messages with
- * the same key. */
+ * the same key. In `fair` mode, any resident message of a key can be the next one. */
 bool keys_is_next(const struct message *m, uint64_t now_ms);
 
 /* Returns the resident message that directly precedes m in its message key, or NULL. key-mode

@@ -509,6 +509,33 @@ START_TEST(a_selector_finds_a_message_on_disk)
 }
 END_TEST
 
+/* The second run pages the key out to its own segments. */
+START_TEST(a_selector_passes_other_messages_of_its_key_in_a_fair_queue)
+{
+    begin(&(struct broker_options){.seed = 1,
+                                   .resident_bytes = _i == 0 ? 64u << 20 : 64u << 10});
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_FAIR);
+    for (unsigned i = 0; i < 2; i++) {
+        publish("x", "k", 1000);
+        publish("a", "k", 1);
+    }
+    (void)output_after(50);
+    const struct queue *q = world_queue(&w);
+    ck_assert_int_eq(backlog_first_due(q, slice_from_text("k"), UINT64_MAX) != NULL,
+                     _i);
+    w.b->pager.limits.look_ahead_bytes = 4u << 20;
+    attach(2, PLAIN, "to = 'a'", 5);
+    ck_assert_str_eq(output_after(200), "2:1000 2:2001");
+    /* The idle selector must not cause the same messages to be paged out and in forever. */
+    uint64_t paged_in = q->totals.paged_in;
+    for (unsigned i = 0; i < 30; i++) {
+        world_tick(&w, 200);
+        (void)output_after(2);
+    }
+    ck_assert_uint_eq(q->totals.paged_in, paged_in);
+}
+END_TEST
+
 START_TEST(a_search_on_disk_stops_at_the_look_ahead_limit_and_reports_that)
 {
     begin_with_backlog();
@@ -632,6 +659,8 @@ suite_selective(void)
     tcase_add_test(tc, exclusions_are_bounded);
     tcase_add_test(tc, long_selectors_have_a_memory_limit);
     tcase_add_test(tc, a_selector_finds_a_message_on_disk);
+    tcase_add_loop_test(tc, a_selector_passes_other_messages_of_its_key_in_a_fair_queue,
+                        0, 2);
     tcase_add_test(tc, a_search_on_disk_stops_at_the_look_ahead_limit_and_reports_that);
     tcase_add_loop_test(tc, no_search_misses_a_message_in_any_key_mode_with_paging, 0,
                         16);
