@@ -54,9 +54,9 @@ rewind_start(struct broker *b,
     const struct topic *t = sub->topic->topic;
     struct subscription_position position = without_rewind(sub);
     struct cursor start = topic_seek(t, from_ms);
-    /* The owner of a subscription that has ended chooses where it continues. Any other subscription
-     * must still get the messages by which it lags. */
-    if (sub->fields.position.rewind.has_ended)
+    /* The owner of a subscription that has ended chooses where it resumes. In any other case, the
+     * subscription must still get the messages by which it lags. */
+    if (sub->fields.position.rewind.has_ended && until_ms == 0)
         position.cursor = t->end;
     position.rewind = (struct subscription_rewind){
         .is_set = true, .origin = position.cursor, .until_ms = until_ms};

@@ -597,8 +597,6 @@ admit(const struct broker *b,
       struct daily_tasks *counts)
 {
     uint32_t day = (uint32_t)(b->clock.time_ms / DAY_MS);
-    if (queue_is_suspended(b->state, q))
-        return FAILURE_PAUSED;
     if (kind == TASK_DRY_REPLAY || kind == TASK_MOVE)
         return 0;
     if (kind == TASK_REDRIVE &&
@@ -762,6 +760,8 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         q->is_dedicated || task_is_replay(task.kind) ? q : queue_of_dlq(b->state, q);
     struct daily_tasks counts;
     if (limited != NULL) {
+        if (queue_is_suspended(b->state, limited))
+            return FAILURE_PAUSED;
         counts = limited->daily_tasks;
         code = admit(b, limited, limited == q ? task.kind : TASK_REDRIVE, &counts);
         if (code != 0)

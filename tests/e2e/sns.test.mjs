@@ -361,6 +361,46 @@ test("a ReplayPolicy delivers archived messages before new ones, and pauses at i
   await sns(...change(SubscriptionArn, "ReplayPolicy", "{}"));
   await consume("f", "c*", "d*", "e*", "g");
   assert.equal(await status(), undefined);
+
+  // A second replay of a closed range must not forget what was published during the pause.
+  for (const body of ["h", "i"]) {
+    await sns(...replay(start, afterB));
+    await paused();
+    await send(body);
+    await consume("a*", "b*");
+  }
+  await sns(...change(SubscriptionArn, "ReplayPolicy", "{}"));
+  await send("j");
+  await consume("h", "i", "j");
+});
+
+test("a future EndingPoint pauses a dedicated queue's subscription, and a new ReplayPolicy resumes it", async () => {
+  const TopicArn = await createTopic("future.fifo", ARCHIVED);
+  await t.json("subscription create future --topic future.fifo");
+  const [arn] = texts(await sns("ListSubscriptionsByTopic", { TopicArn }), "SubscriptionArn");
+  const isPaused = async () => (await t.json("subscription list --queue future")).subscriptions[0].state === "paused";
+  const start = new Date();
+  await sns(...change(arn, "ReplayPolicy", replayPolicy(start, new Date(Date.now() + 500))));
+  let count = 0;
+  await until(async () => {
+    await publish("future.fifo", `m${count++}`, { MessageGroupId: "g" });
+    return isPaused();
+  });
+  await sns(...change(arn, "ReplayPolicy", replayPolicy(start)));
+  assert.equal(await isPaused(), false);
+});
+
+test("a ReplayPolicy needs permissions on the topic and the queue, and fails if the archive is removed", async () => {
+  const TopicArn = await createTopic("gap.fifo", ARCHIVED);
+  const ReplayPolicy = replayPolicy((await attributesOf("GetTopicAttributes", { TopicArn })).BeginningArchiveTime);
+  await publish("gap.fifo", "a", { MessageGroupId: "g" });
+  const SubscriptionArn = await subscribe("gap.fifo", "gap", { ReplayPolicy });
+  for (const kind of ["topics", "queues"])
+    await refused("403 AuthorizationError", /./, ...change(SubscriptionArn, "ReplayPolicy", ReplayPolicy), await keyFor(`gap-${kind}`, `${kind}/gap*:manage`));
+  await t.json("topic set gap.fifo archive-max-bytes=0");
+  await until(async () => (await attributesOf("GetTopicAttributes", { TopicArn })).BeginningArchiveTime !== JSON.parse(ReplayPolicy).StartingPoint);
+  await createQueue("gap");
+  await until(async () => (await attributesOf("GetSubscriptionAttributes", { SubscriptionArn })).ReplayStatus === "Failed");
 });
 
 test("a ReplayPolicy counts against max-replays-per-day", async () => {

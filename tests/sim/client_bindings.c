@@ -206,9 +206,10 @@ rewind_randomly(struct sim *s, struct broker *b, const struct subscription *sub)
     if (sim_chance(s, 200)) {
         rewind_cancel(b, sub);
     } else if (rewind_check(b, sub->topic, sub->fields.queue, from_ms) == 0) {
-        if (sub->fields.position.rewind.has_ended)
+        uint64_t until_ms = sim_chance(s, 300) ? from_ms + 300 : 0;
+        if (sub->fields.position.rewind.has_ended && until_ms == 0)
             excuse_lag(s, sub);
-        rewind_start(b, sub, from_ms, sim_chance(s, 300) ? from_ms + 300 : 0);
+        rewind_start(b, sub, from_ms, until_ms);
     }
 }
 
