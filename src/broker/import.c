@@ -622,6 +622,7 @@ place_binding(struct import *x,
         }
         position.missed = min_u64(old.missed + at.missed, RECORD_NUMBER_LIMIT / 2);
         subscription_move(x->b, sub, &position, true);
+        grants_enforce_binding(x->b, sub);
         note_messages(x, frame, "has yet to read", subscription_lag(sub), "");
     }
     note_messages(x, frame, "has missed", at.missed,

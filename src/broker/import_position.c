@@ -2,7 +2,6 @@
 #include "broker/import_position.h"
 
 #include "base/reserved_name.h"
-#include "broker/rewind.h"
 #include "queue/digest.h"
 #include "queue/subscription.h"
 
@@ -53,21 +52,28 @@ import_position(const struct queue *topic,
                 uint64_t sequence)
 {
     const struct topic *t = topic->topic;
-    struct subscription_position position = {
-        .is_paused = frame->binding.position.is_paused, .cursor = t->end};
+    const struct subscription_position *exported = &frame->binding.position;
+    struct subscription_position position = {.is_paused = exported->is_paused,
+                                             .is_suspended = exported->is_suspended,
+                                             .was_suspended = exported->was_suspended,
+                                             .cursor = t->end,
+                                             .rewind = exported->rewind};
+    position.rewind.origin = (struct cursor){0, 0};
     bool can_read = topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0 ||
                     name_is_subscriber(frame->binding.queue);
     if (import_topic_continues(topic, &frame->topic)) {
         if (can_read)
             position.cursor = topic_seek_sequence(t, sequence);
-        position.from_ms = frame->binding.position.from_ms;
+        position.from_ms = exported->from_ms;
+        if (exported->rewind.origin.sequence != 0)
+            position.rewind.origin = topic_seek_sequence(
+                t, min_u64(exported->rewind.origin.sequence, t->end.sequence));
         position.missed = excess_u64(position.cursor.sequence, sequence);
     } else if (can_read && frame->topic.backup_ms != 0 &&
                frame->topic.backup_ms <= t->last_ms) {
         position.from_ms = frame->topic.backup_ms;
         position.cursor = topic_seek(t, position.from_ms);
     }
-    position.rewind = rewind_imported(&frame->binding.position, t);
     position.is_behind =
         position.is_paused || position.cursor.sequence < t->end.sequence;
     return position;

@@ -3,6 +3,7 @@
 #include "broker/rewind.h"
 
 #include "broker/backfill.h"
+#include "broker/grants.h"
 #include "broker/internal.h"
 #include "broker/task.h"
 #include "broker/topics.h"
@@ -25,8 +26,7 @@ static struct subscription_position
 without_rewind(const struct subscription *sub)
 {
     struct subscription_position position = sub->fields.position;
-    if (position.is_behind &&
-        position.cursor.position < position.rewind.origin.position)
+    if (position_is_replaying(&position))
         position.cursor = position.rewind.origin;
     else if (!position.is_behind)
         position.cursor = sub->topic->topic->end;
@@ -42,7 +42,10 @@ seek(struct broker *b,
      const struct subscription_position *position)
 {
     catch_up_drop(b, sub); /* Its pending read is for the old cursor. */
+    batch_pin(b);
     subscription_move(b, sub, position, true);
+    grants_enforce_binding(b, sub); /* A revocation skips paused subscriptions. */
+    batch_unpin(b);
 }
 
 void
@@ -88,15 +91,4 @@ rewind_end(struct broker *b, const struct subscription *sub)
     position.rewind.has_ended = true;
     subscription_move(b, sub, &position, true);
     batch_unpin(b);
-}
-
-/* The exported cursors may mean nothing in t, so an unfinished replay extends to the end of t. Its
- * origin gets no byte position, so that without_rewind() cannot skip new messages. */
-struct subscription_rewind
-rewind_imported(const struct subscription_position *from, const struct topic *t)
-{
-    struct subscription_rewind rewind = from->rewind;
-    rewind.origin =
-        (struct cursor){.sequence = position_is_replaying(from) ? t->end.sequence : 0};
-    return rewind;
 }

@@ -30,9 +30,4 @@ void rewind_cancel(struct broker *b, const struct subscription *sub);
 /* Pauses a subscription that has reached its end time, which frees its catch-up state. */
 void rewind_end(struct broker *b, const struct subscription *sub);
 
-/* Returns the rewind of a subscription that was exported at the position `from`, and continues
- * in the topic t. */
-struct subscription_rewind rewind_imported(const struct subscription_position *from,
-                                           const struct topic *t);
-
 #endif

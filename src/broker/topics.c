@@ -275,11 +275,7 @@ topics_import_binding(struct broker *b,
     fields->owner = from->owner;
     fields->account = from->owner.size > 0 ? account_id_of_key(from->owner) : 0;
     fields->grantor = from->grantor;
-    fields->position.is_suspended = from->position.is_suspended;
-    fields->position.was_suspended = from->position.was_suspended;
-    const struct subscription *sub = store(b, &record);
-    audit_subscribe(b, sub, false);
-    grants_enforce_binding(b, sub);
+    audit_subscribe(b, store(b, &record), false);
     return 0;
 }
 

@@ -4,6 +4,7 @@
 #include "broker/fence.h"
 #include "broker/import.h"
 #include "broker/internal.h"
+#include "broker/rewind.h"
 #include "queue/format_version.h"
 #include "queue/producer.h"
 #include "queue/subscription.h"
@@ -451,6 +452,65 @@ START_TEST(an_archive_that_repeats_an_id_delivers_both_messages)
 }
 END_TEST
 
+/* Imports a topic with three messages, and a subscription whose next message is the first. */
+static const struct subscription *
+import_subscription(struct subscription_position position, const char *grantor)
+{
+    begin(&topic, 3);
+    put_position(1, PAST_MS);
+    for (uint16_t i = 1; i <= 3; i++)
+        put_archived(i, i, PAST_MS + i);
+    put_position(4, PAST_MS + 3);
+    begin(&queue, 0);
+    finish(&queue);
+    const struct queue *news = state_queue_by_name(w->b->state, slice_from_text(TOPIC));
+    struct import_frame frame = {
+        .type = IMPORT_BINDING,
+        .name = slice_from_text(TOPIC),
+        .sequence = 1,
+        .binding = {.queue = slice_from_text("demo"),
+                    .id.b[UUID_SIZE - 1] = 1,
+                    .position = position,
+                    .grantor = slice_from_text(grantor)},
+        .topic = {import_origin_ms(news), news->created_ms, 4, PAST_MS + 3, 0},
+    };
+    import_frame_put(&topic.frames, &frame);
+    finish(&topic);
+    return subscription_find(news, frame.binding.queue);
+}
+
+/* The subscription lagged from message 2 on when it was rewound to the time of message 3. */
+START_TEST(an_imported_rewind_keeps_the_lag)
+{
+    struct subscription_position position = {
+        .is_paused = true,
+        .is_behind = true,
+        .cursor.sequence = 1,
+        .from_ms = PAST_MS + 3,
+        .rewind = {.is_set = true, .origin.sequence = 2}};
+    const struct subscription *sub = import_subscription(position, "");
+    if (_i == 1)
+        rewind_cancel(w->b, sub);
+    broker_set_paused(w->b, sub, false);
+    ck_assert_str_eq(news_consume(&n), "2 3");
+}
+END_TEST
+
+/* The exported subscription was running, suspended, or at the end of a rewind. */
+START_TEST(an_imported_subscription_without_its_key_is_suspended)
+{
+    struct subscription_position position = {
+        .is_paused = _i > 0,
+        .is_suspended = _i == 1,
+        .is_behind = true,
+        .rewind = {.is_set = _i == 2, .has_ended = _i == 2}};
+    const struct subscription *sub = import_subscription(position, "gone");
+    rewind_cancel(w->b, sub);
+    ck_assert(sub->fields.position.is_suspended);
+    world_commit(w);
+}
+END_TEST
+
 /* A gap in the sequence numbers makes each message start a segment. */
 START_TEST(an_archive_with_too_many_small_segments_is_rejected)
 {
@@ -514,6 +574,9 @@ suite_import(void)
     tcase_add_test(tc, a_topic_message_follows_the_imported_messages_after_a_failover);
     tcase_add_test(tc, a_position_and_an_archived_message_roll_back_exactly);
     tcase_add_test(tc, an_archive_that_repeats_an_id_delivers_both_messages);
+    tcase_add_loop_test(tc, an_imported_rewind_keeps_the_lag, 0, 2);
+    tcase_add_loop_test(tc, an_imported_subscription_without_its_key_is_suspended, 0,
+                        3);
     tcase_add_test(tc, an_archive_with_too_many_small_segments_is_rejected);
     tcase_add_loop_test(tc, a_queue_and_its_topic_can_be_imported_at_the_same_time, 0,
                         3);
