@@ -50,6 +50,9 @@ struct task_runner {
     /* The selected dead letters that a redrive had to skip, and the id of the last one. */
     uint64_t remaining[REMAINING_KINDS];
     struct uuid last_remaining;
+    /* See steer_own_pass(). The main scan continues after `resume` when that pass ends. */
+    enum { OWN_PASS_NONE, OWN_PASS_RUNNING, OWN_PASS_DONE } own_pass;
+    struct uuid resume;
     struct backfill backfill;
     struct admin_job job;
 };
@@ -321,8 +324,8 @@ static void
 skip(struct step *step, const struct message *m)
 {
     struct task_runner *task_runner = step->task_runner;
-    if (step->task->kind != TASK_REDRIVE || !task_selects(step->task, m) ||
-        message_is_expired(m, step->b->clock.time_ms) ||
+    if (step->task->kind != TASK_REDRIVE || task_runner->own_pass == OWN_PASS_RUNNING ||
+        !task_selects(step->task, m) || message_is_expired(m, step->b->clock.time_ms) ||
         uuid_compare(&m->id, &task_runner->last_remaining) <= 0)
         return;
     bool is_in_flight = m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED;
@@ -414,6 +417,29 @@ move_chosen(struct step *step, const struct scan_range *range)
     return true;
 }
 
+/* A queue that is full of its own dead letters never gets room for older ones from its dead-letter
+ * queue. A redrive then returns the former in a separate pass, so that they can be consumed. Starts
+ * or ends that pass after a step's scan. Returns true if the main scan has reached its end. */
+static bool
+steer_own_pass(struct step *step, bool is_end)
+{
+    struct task_runner *task_runner = step->task_runner;
+    const struct queue_counts *counts = &task_runner->lq->queue->counts;
+    if (task_runner->own_pass == OWN_PASS_RUNNING && is_end) {
+        task_runner->own_pass = OWN_PASS_DONE;
+        task_runner->seen = task_runner->resume;
+        return false;
+    }
+    if (task_runner->own_pass == OWN_PASS_NONE && task_runner->kind == TASK_REDRIVE &&
+        step->error == FAILURE_TARGET_FULL && counts->dead > 0 &&
+        counts->dead == counts->messages) {
+        task_runner->own_pass = OWN_PASS_RUNNING;
+        task_runner->resume = task_runner->seen;
+        step->error = 0;
+    }
+    return is_end;
+}
+
 /* Examines up to LIMIT_BULK_MESSAGES messages and moves those that match. Returns true
  * if it reached the last message. */
 static bool
@@ -426,6 +452,9 @@ walk(struct step *step)
     struct scan_progress progress;
     if (uuid_is_zero(&task_runner->last))
         task_runner->last = scan_last_id(&range);
+    if (task_runner->own_pass == OWN_PASS_RUNNING)
+        range = (struct scan_range){
+            .class = SCAN_FOR_TASK, .queue = task_runner->lq->queue, .is_dead = true};
     range.after = &task_runner->seen;
     range.last = &task_runner->last;
     range.may_page_in = true;
@@ -443,7 +472,7 @@ walk(struct step *step)
     task_runner->examined += step->examined + progress.skipped;
     if (step->examined > 0 || (progress.skipped > 0 && step->error == 0))
         task_runner->progress_ms = b->clock.time_ms;
-    return move_chosen(step, &range) && progress.is_end;
+    return steer_own_pass(step, move_chosen(step, &range) && progress.is_end);
 }
 
 static void

@@ -217,6 +217,26 @@ START_TEST(a_redrive_passes_many_other_messages_in_a_shared_queue)
 }
 END_TEST
 
+START_TEST(a_redrive_drains_a_queue_that_is_full_of_its_own_dead_letters)
+{
+    struct world w;
+    begin(&w, TASK_MOVE, 1);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, 0);
+    send_text(&w, "newer", 0);
+    dead_letter_next(&w);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, named(&w, "dlq")->number);
+    set_setting(&w, SETTING_MAX_MESSAGES, 1);
+    ck_assert_uint_eq(start(&w, TASK_REDRIVE, 0), 0);
+    advance(&w, 4, 1000);
+    expect(&w, "demo", TASK_RUNNING, 1);
+    struct api_receipt_handle handle = receive(&w);
+    ck_assert_uint_eq(settle_by_handle(&w, API_DELETE, &handle, 0, 0), 0);
+    advance(&w, 2, 1000);
+    expect(&w, "demo", TASK_FINISHED, 2);
+    fixture_end(&w);
+}
+END_TEST
+
 START_TEST(a_task_waits_for_capacity_and_eventually_fails)
 {
     struct world w;
@@ -366,6 +386,7 @@ suite_tasks(void)
     tcase_add_loop_test(
         tc, only_an_ordered_queue_restarts_the_retention_of_a_dead_letter, 0, 2);
     tcase_add_test(tc, a_redrive_passes_many_other_messages_in_a_shared_queue);
+    tcase_add_test(tc, a_redrive_drains_a_queue_that_is_full_of_its_own_dead_letters);
     tcase_add_test(tc, a_task_waits_for_capacity_and_eventually_fails);
     tcase_add_test(tc, a_task_fails_without_a_target_queue);
     tcase_add_test(tc, recent_and_running_tasks_survive_a_snapshot);
