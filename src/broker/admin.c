@@ -355,24 +355,28 @@ changes_queue(enum admin_command command)
            command == ADMIN_PURGE;
 }
 
-/* Returns 0, or the reason why the request cannot cover all dead letters of the client's queue. */
+/* Returns 0, or the reason why the request cannot cover all dead letters of the client's queue.
+ * A history request is limited to that queue instead, because it also applies to live messages. */
 static unsigned
 check_dead_letters(struct broker *b,
                    const struct client *c,
-                   const struct admin_fields *fields)
+                   struct admin_fields *fields)
 {
     const struct queue *q = c->lq->queue;
     const struct queue *dlq = dead_letters_shared_queue(b->state, q);
     if (!authz_covers_shared(fields))
         return 0;
-    if (!authz_allow_shared(b, client_credential(c), q,
-                            authz_needed_for(fields->command)))
+    bool is_allowed = authz_allow_shared(b, client_credential(c), q,
+                                         authz_needed_for(fields->command));
+    if (fields->command == ADMIN_HISTORY) {
+        fields->is_detailed = is_allowed;
+        return 0;
+    }
+    if (!is_allowed)
         return FAILURE_DENIED;
     if (dlq != NULL && queue_is_fenced(dlq) && changes_queue(fields->command))
         return FAILURE_MOVING;
-    return fields->command != ADMIN_HISTORY && dead_letters_are_foreign(b->state, q)
-               ? FAILURE_IS_DLQ
-               : 0;
+    return dead_letters_are_foreign(b->state, q) ? FAILURE_IS_DLQ : 0;
 }
 
 void

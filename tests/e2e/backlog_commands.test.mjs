@@ -126,11 +126,15 @@ test("the dlq commands need permission on a shared dead-letter queue, and the ba
   const page = { cmd: "getdlqmsgs", after: "", count: 1 };
   const requests = [{ ...page, details: true }, { cmd: "getdlqmsg", id: ids[0], details: true }, { cmd: "deldlqmsg", id: ids[0], details: true },
     { cmd: "purge", state: "dlq", count: 1 }, { cmd: "dlq redrive", all: true, rate: 1 }];
+  const [live] = await t.publish("other", numbered(1));
+  const history = async (c, id) => (await c.ask({ cmd: "history", id, details: true })).state;
   for (const c of [await t.client("other", "admin"), await withKey("narrow", "--allow", "other:manage")]) {
     for (const request of requests) assert.equal((await c.ask(request)).code, 660, request.cmd);
     assert.equal((await c.ask(page)).csv, "");
+    assert.deepEqual([await history(c, live), await history(c, ids[0])], ["waiting", undefined]);
   }
   const wide = await withKey("wide", "--allow", "*:manage");
+  assert.equal(await history(wide, ids[0]), "dead");
   for (const request of requests) assert.equal((await wide.ask(request)).code, undefined, request.cmd);
   await t.json("key set wide --allow other:manage");
   assert.equal((await t.json("task list --queue other")).tasks[0].state, "cancelled");

@@ -6,6 +6,7 @@
 #include "admin/authz.h"
 #include "admin/commands/table.h"
 #include "broker/authz.h"
+#include "broker/dead_letters.h"
 #include "broker/events.h"
 #include "broker/operate.h"
 #include "protocol/websocket/request.h"
@@ -46,6 +47,22 @@ find_queue(struct command *command, size_t size)
     return NULL;
 }
 
+/* Checks the caller's permission on the shared dead-letter queue of q. Without it, a history
+ * request is limited to q. On failure, sends an error reply, frees the command and returns false. */
+static bool
+admit_shared(struct command *command, const struct queue *q, struct request *r)
+{
+    const struct queue *dlq =
+        dead_letters_shared_queue(replica_state(command->node->replica), q);
+    if (dlq == NULL || r->rpc.kind != RPC_ADMIN)
+        return true;
+    if (r->admin->command == ADMIN_HISTORY &&
+        !caller_has(command, permissions_for(r), dlq->name))
+        r->admin->is_detailed = false;
+    return !authz_covers_shared(r->admin) ||
+           caller_require(command, permissions_for(r), dlq->name);
+}
+
 void
 handle_admin_request(struct command *command)
 {
@@ -57,8 +74,7 @@ handle_admin_request(struct command *command)
     }
     command->queue_permissions = permissions_for(r);
     const struct queue *q = find_queue(command, text.size);
-    if (q == NULL || (r->rpc.kind == RPC_ADMIN && authz_covers_shared(r->admin) &&
-                      !caller_require_shared(command, permissions_for(r), q))) {
+    if (q == NULL || !admit_shared(command, q, r)) {
         rpc_free(&r->rpc);
         return;
     }
