@@ -142,6 +142,9 @@ for (const [queue, quota, attach] of [
   test(`a presettled sender to ${queue} waits for credit at ${quota} and loses nothing`, async (t) => {
     setQuotas("max-publish-rate=unlimited", "max-publish-bytes-rate=unlimited");
     setQuotas(quota);
+    // The follower chooses the first credit from its own copy of the quota.
+    const [name, limit] = quota.split("=");
+    await until(async () => (await shop.ok("key/self")).quotas[name].limit === Number(limit));
     const connection = await Connection.open(followers[0].amqp, { key });
     t.after(() => connection.end());
     const sender = await attach(connection);
