@@ -256,22 +256,34 @@ fanout_check(const struct broker *b,
     return 0;
 }
 
-/* A subscription that is behind counts only if it has no filter, because its filter is evaluated later. */
+/* A subscription that is behind counts only if it has no filter, because its filter is evaluated later.
+ *
+ * A JMS subscriber needs only the consume permission, so its retention must not keep a message from
+ * other queues. */
 uint64_t
 fanout_retention_secs(const struct broker *b, const struct leader_queue *lq)
 {
     const struct topic *t = lq->queue->topic;
-    uint64_t shortest_secs = 0;
+    uint64_t shortest_secs = UINT64_MAX;
+    uint64_t longest_secs = 0;
     for (uint32_t i = 0; i < t->subscription_count; i++) {
-        if (t->filter_slots[i] != TOPIC_UNFILTERED &&
-            !subscription_is_selected(t, i, lq->matches))
+        const struct subscription *sub = t->subscriptions[i];
+        bool is_receiver = t->filter_slots[i] == TOPIC_UNFILTERED ||
+                           subscription_is_selected(t, i, lq->matches);
+        if (!is_receiver && !sub->fields.position.is_behind)
             continue;
-        const struct queue *q = subscription_destination(b->state, t->subscriptions[i]);
-        uint64_t secs = q == NULL ? 0 : q->settings[SETTING_RETENTION_SECS];
-        if (secs != 0 && (shortest_secs == 0 || secs < shortest_secs))
-            shortest_secs = secs;
+        const struct queue *q = subscription_destination(b->state, sub);
+        if (q == NULL)
+            continue;
+        uint64_t secs = q->settings[SETTING_RETENTION_SECS];
+        if (secs == 0 || !is_receiver)
+            secs = UINT64_MAX;
+        longest_secs = max_u64(longest_secs, secs);
+        if (!name_is_subscriber(sub->fields.queue))
+            shortest_secs = min_u64(shortest_secs, secs);
     }
-    return shortest_secs;
+    uint64_t limit_secs = min_u64(shortest_secs, longest_secs);
+    return limit_secs == UINT64_MAX ? 0 : limit_secs;
 }
 
 /* A subscription falls behind at most once per request, with one SUBSCRIPTION_SEEK record. */

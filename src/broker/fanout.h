@@ -49,7 +49,8 @@ uint64_t fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count)
 void fanout_trim(struct broker *b, struct leader_queue *lq);
 
 /* Returns the shortest retention-secs of the queues that will receive a message, or 0 if none of
- * them has one. fanout_check() must just have evaluated the filters for the message. */
+ * them has one. A JMS subscriber counts only if no other queue would retain the message for longer.
+ * fanout_check() must just have evaluated the filters for the message. */
 uint64_t fanout_retention_secs(const struct broker *b, const struct leader_queue *lq);
 
 #endif

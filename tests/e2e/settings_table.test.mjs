@@ -172,6 +172,18 @@ test("a topic applies content-dedup, and the retention of the subscriptions that
   assert.deepEqual([(await show(all)).messages, (await show(short)).messages], [2, 1]);
 });
 
+test("the retention of a JMS subscriber does not keep a delayed message from other subscriptions", async () => {
+  const topic = await create({}, "topic");
+  const address = `topic://${topic}`;
+  await amqp.receiver("", { name: "durable", source: { address, durable: 2, expiry_policy: "never" } });
+  const sender = await amqp.senderTo(address);
+  const send = () => sender.send(amqpMessage({ body: "x", delay: 20 * 86400 }));
+  await assert.rejects(send(), /retention-secs.* 1728000 s.* 1209600 s/);
+  const other = await create({ "retention-secs": 30 * 86400 }, "subscription", { topic });
+  await send();
+  assert.equal((await show(other)).delayed, 1);
+});
+
 test("queue:// and topic:// reach a queue and a topic in both directions", async () => {
   for (const source of ["queue://MOL.REQ.a", "topic://MOL.INFO"]) {
     const receiver = await amqp.receiver("", { source });
