@@ -373,7 +373,7 @@ put_archive(struct exporter *e)
             offset += e->scratch.size;
         }
     }
-    put_position(e, t->end.sequence, t->last_ms, since_ms);
+    put_position(e, t->end.sequence, backup_restored_last_ms(q), since_ms);
 }
 
 /* --- Everything else --- */

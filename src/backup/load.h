@@ -115,6 +115,9 @@ int backup_each_segment(const struct backup_options *o,
 /* Removes the segments that the backup need not contain from the manifests of its topics, and
  * returns the number of archive segments that remain. */
 uint32_t backup_trim_archives(struct loaded_backup *l);
+/* Returns the last_ms for the restored topic q. It makes the next message start a new segment, by which
+ * import_topic_continues() recognizes the sequence numbers that the topic reuses. */
+uint64_t backup_restored_last_ms(const struct queue *q);
 /* Copies the backup's segments into the data directory. Removes the segments that the
  * backup lacks from each topic's manifest (its list of archive segments). Returns
  * EXIT_FAILED if reading or writing fails. */

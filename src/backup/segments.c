@@ -314,11 +314,24 @@ backup_trim_archives(struct loaded_backup *l)
     return remaining;
 }
 
+uint64_t
+backup_restored_last_ms(const struct queue *q)
+{
+    const struct topic *t = q->topic;
+    return t->last_ms +
+           (t->count > 0 && t->segments[t->count - 1].last_ms == t->last_ms);
+}
+
 int
 backup_restore_segments(const struct backup_options *o, struct loaded_backup *l)
 {
     int code = EXIT_DONE;
     (void)backup_trim_archives(l);
+    LIST_FOREACH (node, &l->state->queues) {
+        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (q->topic != NULL)
+            q->topic->last_ms = backup_restored_last_ms(q);
+    }
     for (enum store_kind kind = 0; kind < STORE_KINDS && code == EXIT_DONE; kind++) {
         struct destination d = {o, kind, store_dir(o->config->data_dir, kind)};
         code = backup_each_segment(o, l, kind, write_segment, &d);

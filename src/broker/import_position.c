@@ -12,15 +12,19 @@ import_topic_continues(const struct queue *topic, const struct import_topic *exp
         import_origin_ms(topic) != exported->origin_ms ||
         topic->topic->end.sequence < exported->end_sequence)
         return false;
-    /* A topic from an older backup reuses the sequence numbers that followed that backup. */
+    /* A topic from an older backup reuses the sequence numbers that followed that backup. They
+     * start a new segment, whose times do not include that of the exported topic's last message. */
     const struct queue_task *task = import_task_of(topic);
-    if (topic->created_ms != exported->created_ms)
-        return task != NULL && exported->last_ms <= task->import.last_ms;
+    if (topic->created_ms != exported->created_ms &&
+        (task == NULL || exported->last_ms > task->import.last_ms))
+        return false;
     struct cursor last = topic_seek_sequence(topic->topic, exported->end_sequence - 1);
     const struct archive_segment *segment =
         topic_segment_at(topic->topic, last.position);
+    /* A restore adds up to 1 ms to the time of a topic's last message. */
     return segment == NULL || last.sequence >= exported->end_sequence ||
-           segment->first_ms <= exported->last_ms;
+           (segment->first_ms <= exported->last_ms &&
+            exported->last_ms <= segment->last_ms + 1);
 }
 
 bool

@@ -311,3 +311,18 @@ test("a cluster that is restored from a default backup delivers what its subscri
   await waitForSameArchive();
   assert.deepEqual((await t.json(`archive find news --after ${ids.length - 1}`)).messages.map((m) => m.sequence_number), [ids.length]);
 });
+
+test("a queue from a newer backup gets its unread messages although the restored cluster has reused their numbers", async () => {
+  const topic = await t.pair("fork", "max-messages=100");
+  await t.json("subscription pause fork");
+  for (const body of ["older", "newer"]) {
+    await t.publish(topic, [{ body }]);
+    await t.json("backup", path(body));
+  }
+  await restore("older");
+  await t.publish(topic, [{ body: "reused" }]);
+  await t.json("queue delete fork --yes");
+  assert.equal((await t.json("queue restore fork", path("newer"))).messages, 2);
+  await t.json("subscription resume fork");
+  assert.deepEqual((await t.consume("fork", 3)).map((m) => m.body), ["older", "newer", "reused"]);
+});
