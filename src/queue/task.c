@@ -145,7 +145,9 @@ task_set(struct state *s, struct queue *q, const struct queue_task *task)
     tasks->count = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct queue_task *stored = &q->tasks->all[i];
-        if (needs_eviction && stored->state != TASK_RUNNING)
+        /* The import that created the queue has its bookmarks (broker/import_position.h). */
+        bool is_kept = i == 0 && stored->kind == TASK_IMPORT;
+        if (needs_eviction && stored->state != TASK_RUNNING && !is_kept)
             needs_eviction = false;
         else
             tasks->all[tasks->count++] = stored == old ? *task : *stored;

@@ -81,7 +81,8 @@ const char *task_state_name(enum task_state state);
 /* --- State operations --- */
 
 /* Stores a copy of a task, replacing the task with the same id. If the task is new and
- * the queue already has TASKS_RETAINED tasks, evicts the oldest task that has ended. */
+ * the queue already has TASKS_RETAINED tasks, evicts the oldest task that has ended, except
+ * for the import that created the queue. */
 void task_set(struct state *s, struct queue *q, const struct queue_task *task);
 /* Applies a TASK_STEP record. The leader achieves the same result by calling
  * message_redrive() and task_count(). */

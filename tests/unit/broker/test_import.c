@@ -132,13 +132,12 @@ fields_of_empty_body(uint64_t received_ms)
     return fields;
 }
 
-/* Appends a waiting message with the id and the delivery details of `m`. */
+/* Appends the frame with a waiting message that has the id and the delivery details of `m`. */
 static void
-put_message(struct message m)
+put_message_in(struct import_frame frame, struct message m)
 {
     struct queue source = {.number = 1};
     struct bytes stored = {0};
-    struct import_frame frame = {.type = IMPORT_MESSAGE};
     m.fields = fields_of_empty_body(PAST_MS);
     m.ready_ms = PAST_MS;
     m.queue = &source;
@@ -149,6 +148,12 @@ put_message(struct message m)
     import_frame_put(&queue.frames, &frame);
     bytes_fini(&stored);
     blob_put(m.body);
+}
+
+static void
+put_message(struct message m)
+{
+    put_message_in((struct import_frame){.type = IMPORT_MESSAGE}, m);
 }
 
 static void
@@ -553,6 +558,93 @@ START_TEST(a_queue_and_its_topic_can_be_imported_at_the_same_time)
 }
 END_TEST
 
+/* --- Unread messages --- */
+
+/* Returns a frame for a reader of "news", which has the messages 1 to 4. */
+static struct import_frame
+reader_frame(enum import_frame_type type, uint64_t sequence)
+{
+    struct import_frame frame = {.type = type,
+                                 .name = slice_from_text(TOPIC),
+                                 .topic = {.end_sequence = 5, .last_ms = PAST_MS},
+                                 .sequence = sequence};
+    if (type == IMPORT_BINDING)
+        frame.binding = (struct subscription_fields){.queue = slice_from_text("demo"),
+                                                     .id.b[UUID_SIZE - 1] = 1};
+    return frame;
+}
+
+/* Imports "news" with the messages 3 and 4, and with a subscription that has read nothing. */
+static void
+import_news(void)
+{
+    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
+    begin(&topic, 2);
+    put_position(3, PAST_MS);
+    put_archived(3, 3, PAST_MS);
+    put_archived(4, 4, PAST_MS);
+    import_frame_put(&topic.frames, &binding);
+    finish(&topic);
+}
+
+/* Imports "demo" with four unread messages. A failover rolls back each frame once. */
+static void
+import_unread(void)
+{
+    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
+    begin(&queue, 4);
+    for (uint16_t i = 1; i <= 5; i++) {
+        uint64_t offset = queue.frames.size;
+        if (i < 5)
+            put_message_in(reader_frame(IMPORT_UNREAD, i),
+                           (struct message){.id = id_of(i)});
+        else
+            import_frame_put(&queue.frames, &binding);
+        ck_assert_uint_eq(send_frames(&queue), 0);
+        world_fail_over(w);
+        ck_assert_uint_eq(import_task_of(world_queue(w))->cursor.position, offset);
+        queue.progress.next_offset = offset;
+        flush(&queue);
+    }
+    finish(&queue);
+}
+
+static void
+assert_delivers_unread_once(void)
+{
+    for (uint16_t i = 1; i <= 4; i++) {
+        struct uuid id = id_of(i);
+        news_advance(&n, 20);
+        struct api_receipt_handle handle = receive(w);
+        ck_assert_mem_eq(&handle.id, &id, sizeof id);
+        ck_assert_uint_eq(delete_message(w, &handle), 0);
+    }
+    ck_assert_str_eq(news_consume(&n), "");
+    ck_assert_uint_eq(news_subscription(&n, "demo")->fields.position.missed, 0);
+}
+
+START_TEST(unread_messages_arrive_once_despite_failovers)
+{
+    import_news();
+    import_unread();
+    ck_assert_uint_eq(queue.progress.messages, 2);
+    assert_delivers_unread_once();
+}
+END_TEST
+
+START_TEST(later_tasks_do_not_evict_a_bookmark)
+{
+    import_unread();
+    for (int i = 0; i < TASKS_RETAINED; i++) {
+        ck_assert_uint_eq(news_start(&n, (struct task_spec){.kind = TASK_REDRIVE}), 0);
+        news_advance(&n, 20);
+    }
+    ck_assert_ptr_nonnull(task_by_age(world_queue(w), TASKS_RETAINED - 1));
+    import_news();
+    assert_delivers_unread_once();
+}
+END_TEST
+
 Suite *
 suite_import(void)
 {
@@ -580,6 +672,8 @@ suite_import(void)
     tcase_add_test(tc, an_archive_with_too_many_small_segments_is_rejected);
     tcase_add_loop_test(tc, a_queue_and_its_topic_can_be_imported_at_the_same_time, 0,
                         3);
+    tcase_add_test(tc, unread_messages_arrive_once_despite_failovers);
+    tcase_add_test(tc, later_tasks_do_not_evict_a_bookmark);
     suite_add_tcase(suite, tc);
     return suite;
 }
