@@ -363,6 +363,24 @@ START_TEST(a_pin_keeps_removed_files_until_it_is_narrowed_or_the_disk_is_full)
 }
 END_TEST
 
+START_TEST(a_full_disk_revokes_the_pin_of_a_dropped_archive_segment_for_good)
+{
+    struct backlog_pin pin;
+    const struct listed_segment dropped = {.name = {queue()->number + 1, 0}};
+    archive_pin_all(other->node->replica, &pin);
+    backlog_pin_narrow(&pin, &dropped, 1);
+    for (int round = 0; round < 3; round++) {
+        struct store_listing listing = {0};
+        archive_pins_list(other->node->replica, round == 1, &listing);
+        ck_assert(!listing.is_all_pinned);
+        ck_assert_uint_eq(listing.pinned_count, round == 0);
+        ck_assert_int_eq(pin.is_revoked, round > 0);
+        store_listing_fini(&listing);
+    }
+    backlog_pin_release(&pin);
+}
+END_TEST
+
 static void
 found_cb(void *ctx, const struct backlog_segment *g)
 {
@@ -423,6 +441,8 @@ catch_up_suite(void)
     tcase_add_test(tc, leadership_moves_only_to_a_node_that_has_all_segments);
     tcase_add_loop_test(
         tc, a_pin_keeps_removed_files_until_it_is_narrowed_or_the_disk_is_full, 0, 2);
+    tcase_add_test(tc,
+                   a_full_disk_revokes_the_pin_of_a_dropped_archive_segment_for_good);
     tcase_add_test(tc, the_scanner_finds_all_segments_in_chunks_of_any_size);
     suite_add_tcase(suite, tc);
     return suite;
