@@ -548,23 +548,6 @@ resume_in_queue(struct import *x, const struct import_frame *frame)
                : (struct resumption){frame->topic.end_sequence, frame->missed};
 }
 
-/* Returns where a subscription to the imported topic continues. q is its queue, or NULL. */
-static struct resumption
-resume_in_topic(struct import *x,
-                const struct import_frame *frame,
-                const struct queue *q)
-{
-    struct resumption at = {frame->sequence, 0};
-    if (q == NULL || import_task_of(q) == NULL)
-        return at;
-    struct queue_task task = *import_task_of(q);
-    uint64_t sequence = import_bookmark_take(&task.import, frame);
-    if (sequence == 0)
-        return at;
-    store_task(x->b, q, &task);
-    return (struct resumption){sequence, sequence > at.sequence ? frame->missed : 0};
-}
-
 /* Tells the operator about `count` messages of the frame's subscription, unless there are none. */
 static void
 note_messages(struct import *x,
@@ -581,6 +564,28 @@ note_messages(struct import *x,
                      (int)queue.size, (const char *)queue.data, verb,
                      (unsigned long long)count, (int)topic.size,
                      (const char *)topic.data, reason);
+}
+
+/* Returns where a subscription to the imported topic continues. q is its queue, or NULL. */
+static struct resumption
+resume_in_topic(struct import *x,
+                const struct import_frame *frame,
+                const struct queue *q)
+{
+    struct resumption at = {frame->sequence, 0};
+    if (q == NULL)
+        return at;
+    struct queue_task task =
+        import_task_of(q) != NULL ? *import_task_of(q) : (struct queue_task){0};
+    uint64_t sequence = import_bookmark_take(&task.import, frame);
+    if (sequence == 0) {
+        note_messages(x, frame, "will again receive up to",
+                      frame->topic.end_sequence - at.sequence,
+                      " if it has received them since the backup");
+        return at;
+    }
+    store_task(x->b, q, &task);
+    return (struct resumption){sequence, sequence > at.sequence ? frame->missed : 0};
 }
 
 /* Moves the frame's subscription to its next message, and counts and reports what it has missed. A
@@ -601,7 +606,8 @@ place_binding(struct import *x,
         note_messages(x, frame, "lacks up to",
                       excess_u64(frame->topic.end_sequence, at.sequence),
                       ": delete the queue and restore it again when it can be bound");
-        if (at.sequence > frame->sequence &&
+        /* A bookmark also keeps subscriber_prepare() from replacing the queue. */
+        if ((at.sequence > frame->sequence || name_is_durable(frame->binding.queue)) &&
             !import_bookmark_set(&x->tasks[0].import, frame, at.sequence))
             note_messages(x, frame, "will again receive up to",
                           at.sequence - frame->sequence, " if you restore that topic");
@@ -615,6 +621,10 @@ place_binding(struct import *x,
             note_messages(
                 x, frame, "does not get up to", continues ? next - at.sequence : 0,
                 ", which its existing subscription has passed since the backup");
+            if (!continues && import_origin_ms(topic) == frame->topic.origin_ms)
+                note_messages(x, frame, "will again receive up to",
+                              subscription_lag(sub),
+                              ", because that topic is from another backup");
             position = old;
         } else {
             at.missed += continues ? position.missed

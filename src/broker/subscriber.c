@@ -12,6 +12,7 @@
 #include "broker/temporary.h"
 #include "broker/topics.h"
 #include "queue/access.h"
+#include "queue/import.h"
 #include "queue/topic.h"
 
 #include <stdlib.h>
@@ -198,6 +199,13 @@ subscriber_prepare(struct broker *b, struct request *login)
     const struct queue *q = state_queue_by_name(b->state, name);
     if (q == NULL || temporary_has_ended(b, leader_queue_of(q)))
         return create(b, login->login, &options);
+    /* A restored queue must not be replaced while it waits for its subscription. */
+    const struct queue_task *import = import_task_of(q);
+    if (import != NULL && import->state == TASK_RUNNING)
+        return FAILURE_MOVING;
+    if (import != NULL && import->import.bookmark_count > 0 &&
+        q->subscription_count == 0)
+        return FAILURE_NO_TOPIC;
     if (!node->is_shared)
         take_over(b, leader_queue_of(q), &login->rpc);
     const struct queue *topic =

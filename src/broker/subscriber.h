@@ -24,7 +24,7 @@ struct subscription;
  *
  * If the queue exists with another topic, selector or no-local filter, it is replaced and its
  * messages are discarded. An unshared subscriber's link closes any link that another connection
- * has to the queue.
+ * has to the queue. A restored queue is never replaced while it waits for its topic.
  *
  * Returns 0 or an error code. FAILURE_SUBSCRIBER_ACTIVE means that the queue's consumers prevent the
  * attach. */

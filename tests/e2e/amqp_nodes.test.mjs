@@ -299,7 +299,11 @@ for (const order of [["topic"], ["queue"], ["topic", "queue"], ["queue", "topic"
     const file = `${cluster.dir}/${name}.backup`;
     ctl("backup", file, "--no-secrets");
     for (const noun of order.toSorted()) ctl(noun, "delete", names[noun], "--yes");
-    for (const noun of order) ctl(noun, "restore", names[noun], file);
+    for (const noun of order) {
+      // The subscriber must not replace a restored queue that waits for its topic.
+      if (noun === "topic" && order[0] === "queue") await assert.rejects(durable(connection, name, name));
+      ctl(noun, "restore", names[noun], file);
+    }
     await publish(connection, topic(name), "4");
     const subscriber = await durable(connection, name, name);
     for (const body of ["1", "2", "3", "4"]) {

@@ -201,6 +201,28 @@ for (const [number, [what, options, steps]] of [
   });
 }
 
+test("a restored queue does not mistake reused sequence numbers for its unread messages", async () => {
+  const topic = await t.pair("fork", "max-messages=100");
+  const save = (name) => t.json("backup", path(name), "--with-archive");
+  const restoreTopic = async (name) => {
+    await t.json(`topic delete ${topic} --yes`);
+    return t.ctl(`topic restore ${topic} ${path(name)}`);
+  };
+  await t.json("subscription pause fork");
+  await t.publish(topic, plain(2));
+  await save("older");
+  await t.publish(topic, plain(2, 2));
+  await save("newer");
+  assert.match((await restoreTopic("older")).err, /'fork' will again receive up to 2 messages/);
+  await t.json("queue delete fork --yes");
+  await t.publish(topic, plain(3, 4));
+  await save("forked");
+  await restoreTopic("forked");
+  assert.equal((await t.json(`queue restore fork ${path("newer")}`)).messages, 4);
+  await t.json("subscription resume fork");
+  await deliversOnce("fork", bodies(plain(7)));
+});
+
 test("a restored queue gets the rest of a running replay, with and without its topic", async () => {
   const topic = await t.pair("again", "max-messages=4");
   await t.publish(topic, plain(12));
