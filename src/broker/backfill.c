@@ -259,16 +259,13 @@ bool
 topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t from_ms)
 {
     uint64_t now_ms = b->clock.time_ms;
-    bool has_all = topic->topic->since_ms == topic->created_ms;
+    uint64_t since_ms = topic_replayable_since_ms(topic, now_ms);
+    bool has_all = since_ms == topic->created_ms;
     if (from_ms > now_ms + CALLER_SKEW_MS)
         return false;
-    /* Segments that have outlasted archive-days are only for the subscriptions that are behind. */
-    uint64_t oldest_ms =
-        excess_u64(now_ms, DAY_MS * topic->settings[SETTING_ARCHIVE_DAYS]);
-    if (topic_seek(topic->topic, from_ms).position <
-        topic_seek(topic->topic, oldest_ms).position)
-        return false;
-    return from_ms >= topic->topic->since_ms || (has_all && from_ms >= oldest_ms);
+    return from_ms >= since_ms ||
+           (has_all &&
+            from_ms + DAY_MS * topic->settings[SETTING_ARCHIVE_DAYS] >= now_ms);
 }
 
 /* --- Reads --- */

@@ -549,7 +549,8 @@ report_topic(struct report *r, const struct queue *q)
         rates_put_rate(&r->w, "in", rates_rate(&sq->rates, FLOW_IN));
     json_put_u64(&r->w, "archive_days", q->settings[SETTING_ARCHIVE_DAYS]);
     if (q->settings[SETTING_ARCHIVE_MAX_BYTES] != 0)
-        json_put_u64(&r->w, "archive_since_ms", q->topic->since_ms);
+        json_put_u64(&r->w, "archive_since_ms",
+                     topic_replayable_since_ms(q, r->now_ms));
     put_hours(r, q->topic);
     put_subscriptions(r, q->topic);
 }

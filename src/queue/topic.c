@@ -4,6 +4,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "queue/dedup.h"
 #include "queue/digest.h"
 #include "queue/producer.h"
@@ -67,6 +68,17 @@ topic_seek_sequence(const struct topic *t, uint64_t sequence)
         return t->end;
     return (struct cursor){segment->start.position,
                            max_u64(sequence, segment->start.sequence)};
+}
+
+uint64_t
+topic_replayable_since_ms(const struct queue *q, uint64_t now_ms)
+{
+    const struct topic *t = q->topic;
+    const struct archive_segment *recent = search(
+        t, 0, excess_u64(now_ms, q->settings[SETTING_ARCHIVE_DAYS] * 24 * HOUR_MS), 0);
+    uint32_t index = recent == NULL ? t->count : (uint32_t)(recent - t->segments);
+    return index == t->first ? t->since_ms
+                             : max_u64(t->since_ms, t->segments[index - 1].last_ms + 1);
 }
 
 uint64_t

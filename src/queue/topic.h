@@ -83,6 +83,9 @@ struct cursor topic_seek(const struct topic *t, uint64_t from_ms);
  * there is none. The cursor's position is the start of the message's segment, so its reader must skip
  * the records with lower sequence numbers. */
 struct cursor topic_seek_sequence(const struct topic *t, uint64_t sequence);
+/* Returns the time from which the topic q can replay every message. It is later than since_ms while
+ * segments outlast archive-days, because those are only for the subscriptions that are behind. */
+uint64_t topic_replayable_since_ms(const struct queue *q, uint64_t now_ms);
 
 /* Returns the total size of the segments in the manifest. */
 uint64_t topic_archive_bytes(const struct topic *t);

@@ -26,14 +26,14 @@ archived(const struct topic *t)
 }
 
 static void
-put_topic(struct json_writer *w, const struct queue *q)
+put_topic(const struct command *command, struct json_writer *w, const struct queue *q)
 {
     json_put_string(w, "topic", name_plain_text(q->name));
     json_put_u64(w, "subscriptions", q->topic->subscription_count);
     json_put_u64(w, "published", q->topic->end.sequence - 1);
     json_put_u64(w, "archive_messages", archived(q->topic));
     json_put_u64(w, "archive_bytes", topic_archive_bytes(q->topic));
-    json_put_u64(w, "archive_since_ms", q->topic->since_ms);
+    json_put_u64(w, "archive_since_ms", topic_replayable_since_ms(q, now_ms(command)));
 }
 
 void
@@ -44,7 +44,7 @@ command_show_topic(struct command *command,
     const struct topic *t = q->topic;
     char since[COMMAND_TIME_BYTES];
     command_time(t->since_ms, since);
-    put_topic(w, q);
+    put_topic(command, w, q);
     bytes_printf(&command->text,
                  "\npublished %llu, subscriptions %u"
                  "\narchive: %llu message%s, %llu bytes, all since %s",
@@ -57,11 +57,10 @@ command_show_topic(struct command *command,
 static void
 list_topic(struct command *command, struct json_writer *w, const struct queue *q)
 {
-    (void)command;
     if (q->topic == NULL)
         return;
     json_object_begin(w, NULL);
-    put_topic(w, q);
+    put_topic(command, w, q);
     json_object_end(w);
 }
 

@@ -242,8 +242,13 @@ START_TEST(the_lag_is_kept_beyond_archive_days_for_the_retention_of_its_queue)
         news_publish_many(&n, 1);
     }
     ck_assert_uint_eq(topic_seek(topic(), 0).sequence, has_retention ? 3 : 2);
+    uint64_t since_ms = topic_replayable_since_ms(news_queue(&n, "news"),
+                                                  broker_cluster_time_ms(n.w.b));
+    ck_assert_uint_eq(topic_seek(topic(), since_ms).sequence, 4);
     ck_assert_uint_eq(news_subscribe(&n, "late", ALL, topic()->since_ms),
                       FAILURE_RANGE);
+    ck_assert_uint_eq(news_subscribe(&n, "late", ALL, since_ms - 1), FAILURE_RANGE);
+    ck_assert_uint_eq(news_subscribe(&n, "late", ALL, since_ms), 0);
     set_paused(false);
     ck_assert_str_eq(news_consume(&n), has_retention ? "3 4" : "2 3 4");
     ck_assert_uint_eq(demo()->missed, has_retention);
