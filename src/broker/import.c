@@ -39,10 +39,11 @@
 /* How far an imported time may be ahead of cluster time. */
 #define CLOCK_SKEW_MS        3600000
 /* An imported archive may have SEGMENTS_BASE_MAX segments, and one more for every
- * SEGMENT_CREDIT_BYTES of its size. A real archive has far fewer, because a topic starts a
- * segment once per hour (8,760 in the longest retention period) or when a segment is full. */
+ * SEGMENT_CREDIT_BYTES of its size and for every hour that it spans, up to CREDIT_HOURS_MAX. A real
+ * archive has fewer, because a topic starts a segment once per hour or when a segment is full. */
 #define SEGMENTS_BASE_MAX    16384
 #define SEGMENT_CREDIT_BYTES (1u << 20)
+#define CREDIT_HOURS_MAX     (20 * 366 * 24)
 
 _Static_assert(IMPORT_FRAME_MAX_BYTES + (64u << 10) <= BATCH_GROUP_MAX_BYTES,
                "the records of a write must fit in one log entry");
@@ -459,6 +460,17 @@ set_position(struct import *x, const struct record_topic_position *position)
     return 0;
 }
 
+static bool
+has_too_many_segments(const struct topic *t)
+{
+    if (t->first == t->count)
+        return false;
+    uint64_t hours =
+        excess_u64(t->last_ms, t->segments[t->first].first_ms) / (DAY_MS / 24);
+    return t->count - t->first > SEGMENTS_BASE_MAX + min_u64(hours, CREDIT_HOURS_MAX) +
+                                     topic_archive_bytes(t) / SEGMENT_CREDIT_BYTES;
+}
+
 /* Adds an imported message to the topic's archive by publishing it. No queue receives
  * the message, because the topic has no subscriptions yet. */
 static unsigned
@@ -470,9 +482,7 @@ add_archived(struct import *x, const struct record_publish *archived)
     if (t == NULL || t->subscription_count > 0 ||
         x->tasks[0].moved == x->tasks[0].total ||
         envelope_read(archived->envelope).sequence != t->end.sequence ||
-        archived->fields.received_ms < t->last_ms ||
-        t->count - t->first >
-            SEGMENTS_BASE_MAX + topic_archive_bytes(t) / SEGMENT_CREDIT_BYTES)
+        archived->fields.received_ms < t->last_ms || has_too_many_segments(t))
         return FAILURE_IMPORT_DATA;
     if (is_in_future(b, archived->fields.received_ms))
         return FAILURE_IMPORT_TIME;

@@ -160,8 +160,9 @@ static void
 put_position(uint64_t sequence, uint64_t last_ms)
 {
     import_frame_put(&topic.frames,
-                     &(struct import_frame){.type = IMPORT_POSITION,
-                                            .position = {sequence, last_ms, PAST_MS}});
+                     &(struct import_frame){
+                         .type = IMPORT_POSITION,
+                         .position = {sequence, last_ms, min_u64(last_ms, PAST_MS)}});
 }
 
 static void
@@ -537,6 +538,23 @@ START_TEST(an_archive_with_too_many_small_segments_is_rejected)
 }
 END_TEST
 
+/* A subscription's lag can keep more hourly segments than archive-days allows. */
+START_TEST(an_archive_with_two_years_of_hourly_segments_is_imported)
+{
+    const uint64_t hours = 2 * 365 * 24;
+    const uint64_t first_ms = PAST_MS - hours * HOUR_MS;
+    begin(&topic, hours);
+    put_position(1, first_ms);
+    for (uint64_t i = 1; i <= hours; i++)
+        put_archived(i, (uint16_t)i, first_ms + i * HOUR_MS);
+    while (topic.progress.offset < topic.frames.size) {
+        ck_assert_uint_eq(send_frames(&topic), 0);
+        world_commit(w);
+    }
+    ck_assert_uint_eq(topic.progress.messages, hours);
+}
+END_TEST
+
 /* The queue sends its binding after the first _i frames of the topic. */
 START_TEST(a_queue_and_its_topic_can_be_imported_at_the_same_time)
 {
@@ -670,6 +688,7 @@ suite_import(void)
     tcase_add_loop_test(tc, an_imported_subscription_without_its_key_is_suspended, 0,
                         3);
     tcase_add_test(tc, an_archive_with_too_many_small_segments_is_rejected);
+    tcase_add_test(tc, an_archive_with_two_years_of_hourly_segments_is_imported);
     tcase_add_loop_test(tc, a_queue_and_its_topic_can_be_imported_at_the_same_time, 0,
                         3);
     tcase_add_test(tc, unread_messages_arrive_once_despite_failovers);
