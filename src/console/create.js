@@ -48,7 +48,10 @@ export function openNewSubscriptionDialog(topic) {
 export function deleteButton(kind, name, contents) {
   const confirmation = {
     title: `Delete the ${kind} ${name}?`,
-    text: "Its credentials are revoked and its clients are disconnected. This cannot be undone.",
+    text: [
+      kind === "topic" && "Its subscribed queues remain, but lose their lag. ",
+      "Its credentials are revoked and its clients are disconnected. This cannot be undone.",
+    ],
     verb: `Delete it with ${contents}`,
     async work() {
       await runCommand(`${kind}/delete`, { name });

@@ -416,6 +416,27 @@ describe("the console", () => {
     await until(() => search.show().topic === "films");
   });
 
+  it("counts the lag in a purge, and reports the lag that a paused subscription keeps", async () => {
+    const topic = new Queue(cluster, "topic", "scores");
+    const board = new Queue(cluster, "subscription", "board", "--topic", "scores", "max-messages=1");
+    await topic.publish(3);
+    await tab.visit("queue/board", "Ready 1");
+    await tab.click("Purge");
+    await tab.answer("Delete 3");
+    await tab.sees("Deleted 3.");
+    assert.deepEqual([board.show().messages, board.show().lag], [0, 0]);
+    await topic.publish(3);
+    ctl("subscription", "pause", "board");
+    await tab.click("Purge");
+    await tab.answer("Delete 1");
+    await tab.sees("Deleted 1. A lag of 2 remains.");
+    await tab.visit("topic/scores", "Delete this topic");
+    await tab.click("Delete this topic");
+    await tab.sees("Its subscribed queues remain, but lose their lag.");
+    await tab.answer(/^Delete it with/);
+    ctl("queue", "delete", "board", "--yes");
+  });
+
   it("shows the tags of a queue as text", async () => {
     newQueue("tagged");
     ctl("queue", "tag", "tagged", "team=<b>billing</b>", `${"long".repeat(32)}=${"value".repeat(50)}`);
