@@ -49,7 +49,13 @@ const PLACES = {
 const WAITING = ["retrying", "delayed", "ready", "archived"];
 
 const purged = (result) => ({ deleted: result.purged + (result.skipped ?? 0), remaining: result.remaining_archived });
-const deleted = (result) => ({ deleted: result.messages + result.lag });
+
+/** Runs a command that deletes `name`. Its reply and the audit log must both have the discarded lag. */
+async function remove(q, command, name) {
+  const { messages, lag } = await q.on.ask(`${command} ${name}`);
+  if (q.lag) assert.deepEqual((await q.on.ctl(`audit ${name}`)).out.match(/\blag=\d+/g), [`lag=${lag}`]);
+  return { deleted: messages + lag };
+}
 
 /** `once` runs for all queues together, and then `each` for every queue to which the operation `applies`. It returns the
  * counts that the command has reported. `deletes` lists the places whose messages may disappear. `isLeft` selects the
@@ -101,23 +107,23 @@ const OPERATIONS = {
   },
   "dlq purge": { each: (q) => q.on.ask(`dlq purge --queue ${q.name}`).then(purged), deletes: ["dead"] },
   "queue delete": {
-    each: (q) => q.on.ask(`queue delete ${q.name}`).then(deleted),
+    each: (q) => remove(q, "queue delete", q.name),
     deletes: Object.keys(PLACES),
     isLeft: (m, q) => m.queue !== `${q.name}-dead`,
   },
   "deletion of the dead-letter queue": {
     applies: (layout) => layout.dlq === "-dead",
-    each: (q) => q.on.ask(`queue delete ${q.name}-dead`).then(deleted),
+    each: (q) => remove(q, "queue delete", `${q.name}-dead`),
     deletes: ["dead"],
   },
   "topic delete": {
     applies: (layout) => layout.topic,
-    each: (q) => q.on.ask(`topic delete ${q.entry}`).then(deleted),
+    each: (q) => remove(q, "topic delete", q.entry),
     deletes: ["archived"],
   },
   "subscription unbind": {
     applies: (layout) => layout.topic,
-    each: (q) => q.on.ask(`subscription unbind ${q.name}`).then(deleted),
+    each: (q) => remove(q, "subscription unbind", q.name),
     deletes: ["archived"],
   },
   "cluster restore": {
