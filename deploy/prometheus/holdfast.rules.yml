@@ -298,7 +298,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Subscription {{ $labels.subscription }} is {{ $value }} messages behind the topic {{ $labels.topic }}
-          description: The subscription is full or paused. It will miss any messages that leave the archive before it catches up.
+          description: The subscription is full or paused. It will miss any messages that leave the archive before it catches up. If its lag fills the disk, the topic rejects publishes.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.md#a-subscription-is-behind
 
       # The delay allows for provisioning tools that replace a queue.
