@@ -340,8 +340,9 @@ fence_step(struct broker *b, struct leader_queue *lq)
         }
         if (next == NULL)
             lq->fence_seen = (struct uuid){{0}};
-        leader_queue_replicate_ledger(b, lq);
     }
+    /* This record is small, so a full disk must not keep the queue from moving away. */
+    leader_queue_replicate_ledger(b, lq);
     fence_schedule(b, lq);
 }
 

@@ -80,6 +80,22 @@ START_TEST(a_dead_letter_queue_of_another_move_is_reported_as_fenced)
 }
 END_TEST
 
+START_TEST(a_drained_queue_of_durability_0_can_leave_a_full_disk)
+{
+    set_setting(w, SETTING_DEFAULT_DURABILITY, 0);
+    send_text(w, "x", 0);
+    rpc_free(&execute(w, demo_request(API_PURGE, 1, 0))->rpc);
+    broker_set_disk_space(w->b, false);
+    ck_assert_int_eq(plan("demo").kind, OBSTACLE_NONE);
+    set_phase(1, FENCE_DRAINING);
+    set_phase(1, FENCE_CLOSED);
+    world_tick(w, 1000);
+    world_commit(w);
+    ck_assert(fence_is_settled(world_queue(w)));
+    ck_assert_uint_eq(world_queue(w)->ledger.removed[REMOVED_DELETED], 1);
+}
+END_TEST
+
 START_TEST(the_largest_group_moves_and_a_larger_one_is_rejected)
 {
     char last[16] = "demo";
@@ -127,6 +143,7 @@ suite_fence(void)
         0, 2);
     tcase_add_loop_test(tc, a_dead_letter_queue_of_another_move_is_reported_as_fenced,
                         0, 2);
+    tcase_add_test(tc, a_drained_queue_of_durability_0_can_leave_a_full_disk);
     tcase_add_test(tc, the_largest_group_moves_and_a_larger_one_is_rejected);
     suite_add_tcase(suite, tc);
     return suite;
