@@ -81,8 +81,6 @@ remove_message(struct broker *b,
                enum removal_reason removal)
 {
     enum dead_reason reason = m->is_damaged ? DEAD_DAMAGED : DEAD_MOVED;
-    if (removal == REMOVED_MOVED)
-        lq->queue->totals.dead_for[reason]++;
     if (m->fields.durability == 0) {
         /* Such a message cannot be dead-lettered, which is attempted only if it is corrupt. */
         message_remove(b->state, m, removal == REMOVED_MOVED ? REMOVED_LOST : removal);

@@ -190,7 +190,6 @@ static void
 exhaust(struct broker *b, struct leader_queue *lq, struct message *m)
 {
     work_charge(b, REMOVAL_STEPS);
-    lq->queue->totals.dead_for[DEAD_ATTEMPTS]++;
     delay_message_leaves(lq, m);
     dispatch_soon(b, lq);
     if (m->fields.durability == 0) {

@@ -32,8 +32,9 @@ on_counted(void *ctx, const struct message *m, uint8_t kind)
 }
 
 static void
-on_dead_lettered(void *ctx, const struct queue *q)
+on_dead_lettered(void *ctx, struct queue *q, enum dead_reason reason)
 {
+    q->totals.dead_for[reason]++;
     notifications_schedule(ctx, leader_queue_of(q));
 }
 
@@ -52,12 +53,6 @@ requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms)
     };
 }
 
-void
-requeue_end(struct queue *q, const struct requeue *how)
-{
-    q->totals.dead_for[DEAD_ATTEMPTS] += how->exhausted;
-}
-
 /* Requeues one message, and adds its RETURN record if it is durable. */
 static uint64_t
 return_one(struct broker *b, struct message *m, const struct record_return *back)
@@ -74,7 +69,6 @@ return_one(struct broker *b, struct message *m, const struct record_return *back
     if (back->cause == RETURN_INTERRUPTED || back->cause == RETURN_NODE_LOSS)
         how.counts_cb = NULL; /* The delivery counts, but it has not failed. */
     message_return(b->state, m, &record.back, &how);
-    requeue_end(q, &how);
     q->totals.requeued++;
     if (!is_durable)
         return b->volatile_batch;
@@ -282,7 +276,6 @@ leases_expire(struct broker *b, struct leader_queue *lq)
         if (durable > 0)
             expire_durable(b, q, durable, &how);
         expire_volatile(b, q, volatile_ones, &how);
-        requeue_end(q, &how);
         q->totals.requeued += durable + volatile_ones;
     }
     leases_schedule(b, lq);

@@ -31,12 +31,10 @@ void leases_expire(struct broker *b, struct leader_queue *lq);
 void leases_schedule(struct broker *b, struct leader_queue *lq);
 
 /* Returns the parameters for requeuing messages of q at timestamp_ms. Its callbacks
- * count delayed messages and failed deliveries, and schedule dispatches and dead-letter notifications. */
+ * count delayed messages, failed deliveries and dead letters, and schedule dispatches and
+ * dead-letter notifications. */
 struct requeue
 requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms);
-/* Completes a requeue that used the parameters from requeue_begin(). Adds the number of
- * messages that reached max-deliveries or max-retries to the queue's metrics. */
-void requeue_end(struct queue *q, const struct requeue *how);
 /* Requeues an in-flight message that was never sent. `order` is its new place in the
  * delivery order. The delivery is not counted. */
 void requeue_unseen(struct broker *b, struct message *m, uint64_t order);

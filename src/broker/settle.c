@@ -112,7 +112,6 @@ settle_message(struct broker *b,
         lq->acked_ms = b->clock.time_ms;
     totals->acked += is_ack;
     totals->nacked += !is_ack;
-    totals->dead_for[DEAD_NACK] += !is_ack;
     if (is_ack)
         failures_clear(lq);
     else

@@ -103,9 +103,6 @@ struct requeue {
     /* The event to add to the history of each requeued message, as an enum
      * msg_history_kind. */
     uint8_t kind;
-    /* Output: incremented for each message that has reached max-deliveries or
-     * max-retries. */
-    uint32_t exhausted;
     /* If set, the message was never sent, so the delivery does not count. */
     bool is_unseen;
     bool is_retry;     /* If set, the failed delivery counts towards max-retries. */
@@ -118,7 +115,7 @@ struct requeue {
     void (*waits_cb)(void *ctx, struct message *m);
     /* Leader only, may be NULL. Called with the source queue of each new dead
      * letter. */
-    void (*dead_letter_cb)(void *ctx, const struct queue *q);
+    void (*dead_letter_cb)(void *ctx, struct queue *q, enum dead_reason reason);
     /* Leader only, may be NULL. Called with `kind` for each message whose delivery counts,
      * while the message is still in flight. */
     void (*counts_cb)(void *ctx, const struct message *m, uint8_t kind);

@@ -177,7 +177,6 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     if (!how->is_unseen)
         block_followers(s, m);
     if (counts && is_exhausted(m, how)) {
-        how->exhausted++;
         explain_last_failure(s, m, how);
         message_dead_letter(s, m, DEAD_ATTEMPTS, how);
         return;
@@ -259,7 +258,7 @@ message_dead_letter(struct state *s,
     }
     events_count_dead_letter(s, m->queue);
     if (how->dead_letter_cb != NULL)
-        how->dead_letter_cb(how->ctx, q);
+        how->dead_letter_cb(how->ctx, m->queue, reason);
     /* If the dead-letter queue is full, the dead letter stays in its own queue and counts towards
      * that queue's limits. The exception is a dedicated queue (queue/subscription.h). Its dead
      * letters always move, because its subscriptions stop adding messages while its dead-letter

@@ -376,6 +376,7 @@ START_TEST(the_reasons_of_removals_survive_a_failover)
     set_setting(&w, SETTING_DEFAULT_DURABILITY, (uint64_t)_i);
     set_setting(&w, SETTING_ON_EXHAUSTED, POLICY_DISCARD);
     dead_letter_one(&w);
+    ck_assert_uint_eq(world_queue(&w)->totals.dead_for[DEAD_ATTEMPTS], 0);
     set_setting(&w, SETTING_MAX_DELIVERIES, 0);
     set_setting(&w, SETTING_RETENTION_SECS, 60);
     send_many(&w, API_ENTRIES);

@@ -224,7 +224,7 @@ START_TEST(an_exhausted_message_is_dead_lettered_by_the_next_receive)
     struct api_receipt_handle got = receive(&w);
     ck_assert_int_eq(uuid_compare(&got.id, &fresh), 0);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
-    ck_assert_uint_eq(world_queue(&w)->totals.dead_for[DEAD_ATTEMPTS], 1);
+    ck_assert_uint_eq(world_queue(&w)->totals.dead_for[DEAD_ATTEMPTS], _i > 0);
     ck_assert_uint_eq(dead->counts.messages, _i > 0);
 }
 END_TEST
