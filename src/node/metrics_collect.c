@@ -156,7 +156,7 @@ outage_cause(const struct monitor *monitor, const struct queue *q)
 
 /* Returns true if the queue gets its own metrics. With more than QUEUES_ALL queues,
  * a queue is omitted if it is empty and has been unused while this node was the
- * leader. */
+ * leader. The leader also reports each queue whose ledger has removals to export. */
 static bool
 is_reported(const struct state *s, const struct broker *b, const struct queue *q)
 {
@@ -173,7 +173,7 @@ is_reported(const struct state *s, const struct broker *b, const struct queue *q
         if (q->totals.rejected[reason] > 0)
             return true;
     for (enum removal_reason reason = 0; reason < REMOVAL_UNPROCESSED_REASONS; reason++)
-        if (ledger_removed(q, reason) > 0)
+        if (broker_is_leading(b) && ledger_removed(q, reason) > 0)
             return true;
     broker_queue_live(b, q, &live);
     return (q->counts.messages | q->counts.saved_sessions | q->totals.received |
