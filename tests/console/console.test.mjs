@@ -221,7 +221,6 @@ describe("the console", () => {
       await tab.examineIfFull(`delete-${kind}`);
       await addDeadLetters(1, "Gone");
       await tab.answer("Delete 3");
-    await tab.visit("queue/charges", /On disk .{1,12} Deleted 3/);
       assert.equal(queue.show().dead_letter, 26);
 
       await tab.click("Gone");
@@ -248,6 +247,7 @@ describe("the console", () => {
     await tab.sees("Delete 3 messages from charges?");
     const [late] = await queue.publish(1);
     await tab.answer("Delete 3");
+    await tab.visit("queue/charges", /On disk .{1,12} Deleted 3/);
     assert.equal(queue.show().messages, 1);
     await tab.click("Resume");
     assert.equal((await consumer.message()).id, late);

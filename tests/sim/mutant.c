@@ -603,13 +603,14 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_REVOKE,
      .plan = "1000 cut f1>leader 500, 2000 cut f2>leader 500, 3000 cut f1>leader 500, "
              "4000 cut f2>leader 500, 5000 cut f1>leader 500, 6000 cut f2>leader 500"},
-    /* The mutant of imports. */
+    /* The mutants of ledgers. */
     {.name = "ledger-drop",
      .what = "the messages of a dropped segment are not counted",
      .broken = BROKEN_LEDGER_ADD},
     {.name = "ledger-undo",
      .what = "a rollback does not restore the ledger",
      .broken = BROKEN_LEDGER_UNDO},
+    /* The mutant of imports. */
     {.name = "import-restart",
      .what = "a new leader starts an import from the beginning",
      .broken = BROKEN_IMPORT_RESTART,

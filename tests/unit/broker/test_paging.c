@@ -477,6 +477,7 @@ START_TEST(a_recovery_deletes_only_what_cannot_be_read)
     ck_assert_uint_eq(p->recovered, messages - unreadable);
     ck_assert_uint_eq(demo()->counts.messages, 30);
     ck_assert_uint_eq(broker_recovery_finish(w.b), unreadable);
+    ck_assert_uint_eq(demo()->ledger.removed[REMOVED_LOST], unreadable);
     consume_in_order(unreadable, 30 - unreadable);
 }
 END_TEST

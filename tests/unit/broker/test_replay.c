@@ -287,6 +287,8 @@ START_TEST(a_dead_letter_and_its_replayed_copy_are_merged)
     ck_assert_uint_eq(news_start(&n, REDRIVE), 0);
     ck_assert_str_eq(news_consume(&n), "r2 1");
     ck_assert_uint_eq(dead_letters(), 0);
+    ck_assert_uint_eq(news_queue(&n, "demo")->ledger.removed[REMOVED_MERGED], 1);
+    ck_assert_uint_eq(news_queue(&n, "demo.dlq")->ledger.removed[REMOVED_MERGED], 1);
 }
 END_TEST
 
