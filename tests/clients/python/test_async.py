@@ -2,10 +2,12 @@
 
 import asyncio
 import threading
+from unittest import mock
 
-from support import WAIT_SECS, Case
+from support import WAIT_SECS, Case, ctl
 
 import holdfast
+from holdfast._session import Session
 
 
 class Asyncio(Case):
@@ -57,6 +59,24 @@ class Asyncio(Case):
 
         with self.assertLogs("holdfast", "WARNING"):
             self.run_with_queue(test)
+        self.expect_counters(messages=1, unacknowledged=0, saved_sessions=0)
+
+    def test_cancelling_consume_during_the_login_leaves_no_message_in_flight(self):
+        async def test(client, queue):
+            login = Session.login
+
+            def cancel_and_login(session):
+                task.cancel()
+                return login(session)
+
+            await queue.publish("a")
+            with mock.patch.object(Session, "login", cancel_and_login):
+                task = asyncio.create_task(queue.consume(lambda message: None))
+                await asyncio.wait([task])
+            self.assertTrue(task.cancelled())
+
+        ctl("queue", "set", self.queue.name, f"saved-session-timeout-secs={2 * WAIT_SECS}")
+        self.run_with_queue(test)
         self.expect_counters(messages=1, unacknowledged=0, saved_sessions=0)
 
     def test_a_plain_handler_runs_in_a_thread_and_its_coroutine_on_the_loop(self):

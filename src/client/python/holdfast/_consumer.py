@@ -110,7 +110,8 @@ class Dispatcher:
         return self._session.started.done()
 
     async def wait_until_started(self) -> None:
-        await self._session.reconnector.wait_for(self._session.started, f"start a consumer of {self.queue!r}")
+        action = f"start a consumer of {self.queue!r}"
+        await self._session.reconnector.wait_for(self._session.started, action, lambda: self.stop(0))
 
     def is_called_by_handler(self) -> bool:
         """Returns True if the caller is a handler of this consumer. May be called from any thread."""

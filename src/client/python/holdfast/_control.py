@@ -54,7 +54,7 @@ async def request(cluster: Cluster, action: str, frame: Frame | None = None) -> 
     except (TypeError, ValueError) as cause:
         raise HoldfastError(Code.INVALID, f"cannot {action}: {cause}") from cause
     reconnector = Reconnector(cluster, None, role)
-    await reconnector.wait_for(role.reply, action)
+    await reconnector.wait_for(role.reply, action, reconnector.stop)
     reconnector.stop()
     await reconnector.done
     reply = role.reply.result()

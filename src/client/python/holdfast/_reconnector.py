@@ -12,6 +12,7 @@ import os
 import random
 import socket
 import time
+from collections.abc import Callable
 from typing import Any, Protocol
 from urllib.parse import quote
 
@@ -104,13 +105,13 @@ class Reconnector:
         if self._connection:
             self._connection.end(HoldfastError(Code.CLOSED, "the client closed the connection"))
 
-    async def wait_for(self, success: asyncio.Future[Any], action: str) -> None:
+    async def wait_for(self, success: asyncio.Future[Any], action: str, on_cancel: Callable[[], None]) -> None:
         """Waits at most connect_timeout until the future is done. Otherwise, stops and raises HoldfastError."""
         timeout = self._cluster.options.connect_timeout
         try:
             await asyncio.wait([success, self.done], timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
         except asyncio.CancelledError:
-            self.stop()
+            on_cancel()
             raise
         if not success.done():
             self.stop(HoldfastError(Code.TIMEOUT, f"cannot {action} within {timeout:g} s: {self.last_reason}"))
