@@ -28,6 +28,9 @@ static const struct consumer_policy policies[CONSUMER_KIND_COUNT] = {
         .unseen_keeps_position = true,
         .may_reject_volatile = true,
         .on_close = CLOSE_FAILS_OLDEST,
+        /* The clients expect every delivery within the limit to be immediate. */
+        .isolates_late = true,
+        .isolation_ms = 2000,
     },
     [CONSUMER_AMQP_PLAIN] = {
         .uses_credit = true,

@@ -47,7 +47,9 @@ struct consumer_policy {
     enum close_effect on_close;
     /* Lost deliveries count even if the queue has no max-deliveries (broker/isolation.h). */
     bool always_counts_losses;
-    /* The first isolation period of a suspect, or 0 if the consumer never isolates one. */
+    /* A suspect is isolated only after it has used up max-deliveries. */
+    bool isolates_late;
+    /* The first isolation period of a suspect. */
     uint32_t isolation_ms;
 };
 

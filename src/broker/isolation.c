@@ -22,13 +22,19 @@ isolation_applies_to(const struct consumer *consumer)
            consumer->lq->queue->settings[SETTING_MAX_DELIVERIES] > 0;
 }
 
+/* Returns the number of m's current attempt, or of its next one if it is waiting. */
+static uint64_t
+attempt_of(const struct message *m)
+{
+    return message_attempts(m) + (m->state == MESSAGE_WAITING);
+}
+
 bool
 isolation_is_suspect(const struct message *m)
 {
     unsigned losses = (unsigned)m->delivery.shared_losses + m->delivery.solo_losses;
     uint64_t max = m->queue->settings[SETTING_MAX_DELIVERIES];
-    uint64_t delivery = message_attempts(m) + (m->state == MESSAGE_WAITING);
-    return losses >= SUSPECT_LOSSES || (losses > 0 && max > 0 && delivery >= max);
+    return losses >= SUSPECT_LOSSES || (losses > 0 && max > 0 && attempt_of(m) >= max);
 }
 
 static uint64_t
@@ -36,6 +42,9 @@ period_ms(const struct consumer *consumer, const struct message *m)
 {
     unsigned losses = m->delivery.shared_losses;
     uint64_t raises = losses > SUSPECT_LOSSES ? losses - SUSPECT_LOSSES : 0;
+    uint64_t max = m->queue->settings[SETTING_MAX_DELIVERIES];
+    if (consumer->policy->isolates_late)
+        raises = attempt_of(m) > max ? min_u64(raises, attempt_of(m) - max - 1) : 0;
     return min_u64((uint64_t)consumer->policy->isolation_ms
                        << 2 * min_u64(raises, PERIOD_RAISES_MAX),
                    PERIOD_MAX_MS);
@@ -49,10 +58,11 @@ isolation_requeue_lost(struct broker *b, struct message *m, bool is_alone, uint8
 }
 
 static bool
-can_isolate(const struct consumer *consumer)
+can_isolate(const struct consumer *consumer, const struct message *m)
 {
-    return isolation_applies_to(consumer) && consumer->policy->isolation_ms > 0 &&
-           !consumer->is_presettled;
+    return isolation_applies_to(consumer) && !consumer->is_presettled &&
+           (!consumer->policy->isolates_late ||
+            attempt_of(m) > m->queue->settings[SETTING_MAX_DELIVERIES]);
 }
 
 static struct consumer *
@@ -64,7 +74,7 @@ least_busy(struct consumer *first, const struct message *m)
          n != NULL && count < CANDIDATES_MAX && best->session->unacked_count > 0;
          n = tree_next(n), count++) {
         struct consumer *other = CONTAINER_OF(n, struct consumer, in_ready);
-        if (can_isolate(other) && other->stalls == 0 &&
+        if (can_isolate(other, m) && other->stalls == 0 &&
             !selective_needs_group(other, m) &&
             other->session->unacked_count < best->session->unacked_count)
             best = other;
@@ -77,7 +87,7 @@ isolation_select(struct broker *b, struct consumer *first, const struct message 
 {
     struct leader_queue *lq = first->lq;
     uint64_t now_ms = b->clock.time_ms;
-    if (!can_isolate(first) || !isolation_is_suspect(m))
+    if (!can_isolate(first, m) || !isolation_is_suspect(m))
         return first;
     if (lq->isolation_round_ms == 0 ||
         now_ms >= lq->isolation_round_ms + ROUND_PERIODS * period_ms(first, m))
@@ -117,7 +127,7 @@ void
 isolation_restore(struct broker *b, struct consumer *consumer)
 {
     const struct message *m = suspect_of(consumer);
-    if (m != NULL && can_isolate(consumer) && consumer->session->unacked_count == 1)
+    if (m != NULL && can_isolate(consumer, m) && consumer->session->unacked_count == 1)
         consumer_restrict(b, consumer, RESTRICTION_SOLO,
                           b->clock.time_ms + period_ms(consumer, m));
 }

@@ -262,24 +262,17 @@ return_all_unseen(struct broker *b, const struct session *x)
     }
 }
 
-/* Requeues or dead-letters the messages that a lost consumer may have received. A consumer that
- * never isolates a message may never have a solo loss, so its oldest message counts as failed. */
+/* Requeues or dead-letters the messages that a lost consumer may have received. */
 static void
 return_all_lost(struct broker *b, const struct session *x, uint8_t kind)
 {
     uint32_t count = 0;
     LIST_FOREACH (node, &x->unacked)
         count += !CONTAINER_OF(node, struct message, in_unacked)->is_unseen;
-    bool blames_next = count > 1 && consumer_of(x)->policy->isolation_ms == 0;
     LIST_FOREACH_SAFE (node, &x->unacked) {
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
-        if (m->is_unseen)
-            continue;
-        if (blames_next)
-            (void)requeue_failed(b, m, RETURN_RELEASED, kind);
-        else
+        if (!m->is_unseen)
             (void)isolation_requeue_lost(b, m, count == 1, kind);
-        blames_next = false;
     }
 }
 

@@ -1,5 +1,4 @@
-// A worker process for dispatch.test.mjs. It consumes over WebSocket or a plain AMQP address, and reports what
-// it receives to its parent.
+// A worker process for dispatch.test.mjs. It consumes over WebSocket or AMQP, and reports what it receives to its parent.
 //
 // The job "crash" kills the process, and a job whose body starts with "keep" is never settled. Any other job is acked
 // after a time in which the worker receives the rest of its prefetch.
@@ -16,7 +15,7 @@ if (protocol === "amqp") {
   const { Connection } = await import("./amqp.mjs");
   const connection = await Connection.open(node.amqp);
   connection.rhea.on("connection_error", () => process.exit(1));
-  const { rhea: receiver } = await connection.receiver(queue, { source: queue });
+  const { rhea: receiver } = await connection.receiver(queue);
   receiver.on("message", ({ message, delivery }) => run(message.body, () => (delivery.accept(), receiver.add_credit(1))));
   receiver.on("settled", ({ delivery }) => process.send({ settledWithoutState: !delivery.remote_state }));
   receiver.add_credit(capacity);

@@ -3,8 +3,7 @@
  *
  *   queue-paused    No record delivers a message of a paused queue.
  *   ack-timeout     No message times out early, and none stays in flight long after its timeout.
- *   shared-loss     The end of a link that has received several messages dead-letters none,
- *                   or at most one on a restricted address.
+ *   shared-loss     The end of a link that has received several messages dead-letters none.
  *   node-loss       The loss of a node is not a failed delivery for any of its links.
  *   max-deliveries  A message exceeds the delivery limit only after a shared loss. */
 #include "broker/ack_timeout.h"
@@ -126,7 +125,7 @@ void
 __wrap_session_end_link(struct broker *b, struct client *c)
 {
     const struct queue *q = c->lq->queue;
-    uint64_t dead_max = q->counts.dead + !(c->link_options & LINK_STANDARD_OUTCOMES);
+    uint64_t dead = q->counts.dead;
     uint32_t received = 0;
     LIST_FOREACH (node, &c->consumer->session->unacked) {
         const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
@@ -135,7 +134,7 @@ __wrap_session_end_link(struct broker *b, struct client *c)
     if (mutant_breaks(BROKEN_NODE_LOSS))
         c->consumer->link_end = LINK_END_CLIENT_LOST;
     __real_session_end_link(b, c);
-    if (received > 1 && q->counts.dead > dead_max)
+    if (received > 1 && q->counts.dead > dead)
         sim_violation(checker_world(),
                       "shared-loss: a link with %u messages ends and dead-letters some",
                       received);

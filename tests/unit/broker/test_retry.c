@@ -338,7 +338,7 @@ START_TEST(a_short_outage_suspends_only_a_default_limit)
 }
 END_TEST
 
-START_TEST(a_restricted_link_is_never_isolated)
+START_TEST(a_restricted_link_isolates_only_beyond_the_limit)
 {
     set_setting(&w, SETTING_MAX_DELIVERIES, 5);
     send_many(&w, API_ENTRIES);
@@ -347,7 +347,15 @@ START_TEST(a_restricted_link_is_never_isolated)
         ck_assert_uint_eq(world_queue(&w)->counts.in_flight, API_ENTRIES);
         crash();
     }
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, 0);
+    attach(0);
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 1);
+    crash();
     ck_assert_uint_eq(world_queue(&w)->counts.dead, 1);
+    attach(0);
+    world_tick(&w, 2000);
+    commit();
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, API_ENTRIES - 1);
 }
 END_TEST
 
@@ -439,7 +447,7 @@ suite_retry(void)
     tcase_add_loop_test(tc, max_retries_beats_only_a_default_max_deliveries, 0, 2);
     tcase_add_test(tc, a_plain_link_backs_off_after_one_immediate_retry);
     tcase_add_loop_test(tc, a_short_outage_suspends_only_a_default_limit, 0, 4);
-    tcase_add_test(tc, a_restricted_link_is_never_isolated);
+    tcase_add_test(tc, a_restricted_link_isolates_only_beyond_the_limit);
     tcase_add_test(tc, a_plain_link_that_collects_a_batch_waits_only_briefly);
     tcase_add_test(tc, a_reinstated_lease_counts_as_one_delivery);
     tcase_add_loop_test(tc, a_full_target_uses_up_no_attempts, 0, 2);
