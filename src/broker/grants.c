@@ -11,8 +11,12 @@
 struct slice
 grants_current_grantor(const struct broker *b)
 {
-    const struct tenant *t = b->actor.kind == ACTOR_KEY ? operate_creator(b) : NULL;
-    return slice_from_text(t != NULL ? t->id : "");
+    struct slice id = slice_of(b->actor.name, b->actor.name_size);
+    /* A key that was deleted while its command waited may have no tenant, but it is not the operator. */
+    bool has_grantor =
+        b->actor.kind == ACTOR_KEY &&
+        (operate_creator(b) != NULL || tenant_find(b->state, id) == NULL);
+    return has_grantor ? id : slice_from_text("");
 }
 
 /* --- Bindings --- */
@@ -66,6 +70,7 @@ grants_adopt_dead_target(struct broker *b, const struct queue *q)
     if (q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 && !q->is_dedicated)
         grant.grantor = grants_current_grantor(b);
     broker_metadata_set_grant(b, q, grant);
+    grants_enforce_dead_target(b, q);
 }
 
 void

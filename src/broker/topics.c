@@ -213,6 +213,15 @@ store(struct broker *b, const struct record *record)
     return sub;
 }
 
+/* Stores a new subscription. Its grantor may have been revoked since the command was authorized. */
+static void
+store_new(struct broker *b, const struct record *record, bool is_dedicated)
+{
+    const struct subscription *sub = store(b, record);
+    audit_subscribe(b, sub, is_dedicated);
+    grants_enforce_binding(b, sub);
+}
+
 unsigned
 broker_bind(struct broker *b,
             const struct queue *topic,
@@ -241,7 +250,7 @@ broker_bind(struct broker *b,
         return code;
     record.subscription.owner = slice_from_text(creator == NULL ? "" : creator->id);
     batch_pin(b);
-    audit_subscribe(b, store(b, &record), false);
+    store_new(b, &record, false);
     batch_unpin(b);
     return 0;
 }
@@ -456,7 +465,7 @@ broker_create_subscription(struct broker *b, const struct subscription_spec *spe
     dedicate.type = RECORD_QUEUE_DEDICATE;
     dedicate.queue = operate_create_queue(b, &queue)->number;
     operate_apply(b, &dedicate);
-    audit_subscribe(b, store(b, &subscribe), true);
+    store_new(b, &subscribe, true);
     batch_unpin(b);
     return 0;
 }

@@ -16,7 +16,7 @@ tenant_set_key(struct world *w, const char *id, uint64_t max_stored_bytes)
     struct record_access access = {
         .id = slice_from_text(id),
         .secrets = {slice_from_text("0123456789012345678901234567890123456789")},
-        .rules = slice_from_text("*:publish,consume"),
+        .rules = slice_from_text("*:publish,consume,manage"),
     };
     quota_set(&access.quotas, QUOTA_STORED_BYTES, max_stored_bytes);
     ck_assert_int_eq(broker_set_access(w->b, &access, &batch), ST_OK);

@@ -363,6 +363,35 @@ START_TEST(a_subscription_counts_against_the_creators_max_queues)
 }
 END_TEST
 
+/* An admin command can pass its permission check before a revocation, and run after it. */
+START_TEST(what_a_key_sets_up_after_its_revocation_starts_suspended)
+{
+    uint64_t batch;
+    act_as_key(QUOTA_QUEUES, 10);
+    struct record_access key = {.id = slice_from_text("TEAM"),
+                                .secrets = {slice_from_text("secret")},
+                                .rules = slice_from_text("demo:manage")};
+    ck_assert_int_eq(_i == 0 ? broker_delete_access(n.w.b, key.id, &batch)
+                             : broker_set_access(n.w.b, &key, &batch),
+                     ST_OK);
+    world_commit(&n.w);
+    struct actor actor;
+    actor_set(&actor, ACTOR_KEY, VIA_WSS, key.id);
+    broker_set_actor(n.w.b, &actor);
+    ck_assert_uint_eq(bind_queue("news", "demo", NATIVE), 0);
+    ck_assert(find("news", "demo")->fields.position.is_suspended);
+    struct subscription_spec spec = {.topic = slice_from_text("news")};
+    world_spec(&spec.queue, "own");
+    ck_assert_uint_eq(broker_create_subscription(n.w.b, &spec), 0);
+    ck_assert(find("news", "own")->fields.position.is_suspended);
+    struct record_settings_set set = {
+        1, {{SETTING_DEAD_LETTER_QUEUE, news_queue(&n, "own")->number}}};
+    ck_assert_int_eq(broker_set_settings(n.w.b, slice_from_text("demo"), &set, &batch),
+                     ST_OK);
+    ck_assert(queue_dead_target_is_suspended(news_queue(&n, "demo")));
+}
+END_TEST
+
 START_TEST(a_filter_counts_against_the_creators_stored_bytes)
 {
     struct subscription_options filtered = with_filter("article,video news/");
@@ -467,6 +496,8 @@ suite_bindings(void)
     tcase_add_test(tc, pause_and_replay_affect_only_their_own_subscription);
     tcase_add_test(tc, a_leader_rolls_back_uncommitted_changes_of_subscriptions);
     tcase_add_test(tc, a_subscription_counts_against_the_creators_max_queues);
+    tcase_add_loop_test(tc, what_a_key_sets_up_after_its_revocation_starts_suspended, 0,
+                        2);
     tcase_add_test(tc, a_filter_counts_against_the_creators_stored_bytes);
     suite_add_tcase(suite, tc);
 
