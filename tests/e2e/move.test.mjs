@@ -234,6 +234,16 @@ test("a topic moves with its subscribed queues, their dead letters and their acc
   succeeds(ctl("queue", "delete", "news-own", "--yes"));
 });
 
+test("a move checks and copies the key that a subscription depends on", async () => {
+  const { secret } = source.ctl(1, "key", "create", "deployer", "--allow", "wire*:admin");
+  source.ctl(1, "topic", "create", "wire");
+  const argv = ["--url", source.info.nodes[0].admin, "--ca", source.info.ca, "subscription", "create", "wire-own", "--topic", "wire"];
+  succeeds(spawnSync(program("ctl", "holdfastctl"), argv, { env: { ...process.env, HOLDFAST_ACCESS_KEY: `deployer:${secret}` }, encoding: "utf8" }));
+  fails(move("topic", "wire"), /the access key 'deployer'/);
+  succeeds(move("topic", "wire", "--keys", "copy"));
+  assert.equal(target.ctl(1, "subscription", "show", "wire-own").state, "live");
+});
+
 test("a move stops before its commit if the target lacks a subscription or a dead-letter link", async () => {
   source.ctl(1, "topic", "create", "feed");
   for (const name of ["feed-bound", "work", "work-dead"]) source.ctl(1, "queue", "create", name);

@@ -11,6 +11,7 @@
 #include "broker/access.h"
 #include "queue/access.h"
 #include "queue/fence.h"
+#include "queue/subscription.h"
 #include "queue/topic.h"
 
 #include <string.h>
@@ -23,7 +24,20 @@ put_id(struct json_writer *w, const char *name, const struct uuid *id)
     json_put_string(w, name, text);
 }
 
-/* Lists the access keys that may publish to or consume from any queue or topic in the group.
+/* Returns true if a subscription to q would become suspended without the access key (broker/grants.h). */
+static bool
+depends_on_key(const struct queue *q, struct slice id)
+{
+    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
+        const struct subscription_fields *f = &q->topic->subscriptions[i]->fields;
+        if (!f->position.is_suspended && slice_equal(f->grantor, id))
+            return true;
+    }
+    return false;
+}
+
+/* Lists the access keys that may publish to or consume from any queue or topic in the group, and
+ * those that a member depends on.
  * Keys that administer the whole cluster are omitted, because the target cluster has its own
  * administrator keys. */
 static void
@@ -40,7 +54,8 @@ put_keys(struct json_writer *w, const struct state *s, const struct fence_group 
             continue;
         for (uint32_t i = 0; i < group->count; i++) {
             if (access_allows(s, &key, group->members[i]->name,
-                              ACCESS_PUBLISH | ACCESS_CONSUME)) {
+                              ACCESS_PUBLISH | ACCESS_CONSUME) ||
+                depends_on_key(group->members[i], stored->fields.id)) {
                 json_put_text(w, NULL, stored->fields.id);
                 break;
             }

@@ -80,7 +80,8 @@ move_key(const struct options *o,
          * source cluster or has no secret, because no client can use it. */
     } else if (is_missing && o->keys == NULL) {
         code = ctl_fail(o, CTL_REFUSED,
-                        "clients may use the access key '%s', which the target cluster "
+                        "clients or subscriptions may use the access key '%s', which "
+                        "the target cluster "
                         "lacks. Add '--keys copy' to copy "
                         "such keys with all their permissions, or '--keys ignore'",
                         id);
