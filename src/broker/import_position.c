@@ -59,7 +59,6 @@ import_position(const struct queue *topic,
     const struct subscription_position *exported = &frame->binding.position;
     struct subscription_position position = {.is_paused = exported->is_paused,
                                              .is_suspended = exported->is_suspended,
-                                             .was_suspended = exported->was_suspended,
                                              .cursor = t->end,
                                              .rewind = exported->rewind};
     position.rewind.origin = (struct cursor){0, 0};

@@ -355,8 +355,6 @@ set_paused(struct broker *b,
     if (position.is_paused == is_paused && position.is_suspended == is_suspended)
         return;
     position.is_suspended = is_suspended;
-    position.was_suspended =
-        is_suspended || (position.is_behind && position.was_suspended);
     if (!position.is_behind)
         position.cursor = sub->topic->topic->end;
     position.is_behind = true;

@@ -520,8 +520,6 @@ subscriptions_find_fault(const struct state *s)
 
 /* --- Encoding --- */
 
-#define STATE_WAS_SUSPENDED 4 /* A flag in the byte with the state. */
-
 static void
 put_text(struct bytes *out, struct slice text)
 {
@@ -575,8 +573,7 @@ subscription_encode(struct bytes *out,
     if (type == RECORD_SUBSCRIPTION_DELETE)
         return;
     bytes_put_u8(out, (uint8_t)(position->is_behind + position->is_paused +
-                                position->is_suspended +
-                                (position->was_suspended ? STATE_WAS_SUSPENDED : 0)));
+                                position->is_suspended));
     cursor_encode(out, position->cursor);
     bytes_put_u64(out, position->from_ms);
     bytes_put_u64(out, position->missed);
@@ -601,8 +598,6 @@ static void
 get_position(struct reader *r, struct subscription_position *position)
 {
     uint8_t state = read_u8(r);
-    position->was_suspended = (state & STATE_WAS_SUSPENDED) != 0;
-    state &= (uint8_t)~STATE_WAS_SUSPENDED;
     position->is_behind = state >= 1;
     position->is_paused = state >= 2;
     position->is_suspended = state == 3;

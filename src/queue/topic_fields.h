@@ -35,9 +35,6 @@ struct subscription_position {
     bool is_paused;
     /* True if the pause is due to a lost permission, and ends when that returns (broker/grants.h). */
     bool is_suspended;
-    /* If is_behind, true if the lag includes a suspension. A topic without an archive then keeps
-     * the messages in its overflow (broker/overflow.h). */
-    bool was_suspended;
     /* True if the subscription gets its messages from the archive and ignores new
      * publishes. */
     bool is_behind;

@@ -365,7 +365,7 @@ END_TEST
 START_TEST(queue_and_task_descriptions_round_trip)
 {
     static const struct api_queue info = {
-        {1, [SETTING_COUNT - 1] = UINT64_MAX}, "other", 2, 3, 4, 5, 6, 7, 8};
+        {1, [SETTING_COUNT - 1] = UINT64_MAX}, "other", 2, 3, 4, 5, 6, 7, 8, 9};
     static const struct queue_task tasks[2] = {{{{1}},
                                                 TASK_DRY_REPLAY,
                                                 TASK_FAILED,
@@ -375,8 +375,8 @@ START_TEST(queue_and_task_descriptions_round_trip)
                                                 4,
                                                 5,
                                                 6,
-                                                7,
-                                                8,
+                                                .total = 7,
+                                                .before_ms = 8,
                                                 .target_name = "to"}};
     struct api_request *original = api_request_of((enum api_operation)_i),
                        *decoded = api_request_of(original->operation);
