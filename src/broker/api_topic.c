@@ -41,7 +41,7 @@ create_new(struct broker *b, struct api_request *request)
 }
 
 static unsigned
-describe(const struct queue *topic, struct api_request *request)
+describe(const struct broker *b, const struct queue *topic, struct api_request *request)
 {
     struct api_queue *info = mem_try_calloc(1, sizeof *info);
     if (info == NULL)
@@ -50,7 +50,7 @@ describe(const struct queue *topic, struct api_request *request)
     info->created_ms = topic->created_ms;
     info->changed_ms = topic->changed_ms;
     info->subscriptions = topic->topic->subscription_count;
-    info->archive_since_ms = topic->topic->since_ms;
+    info->archive_since_ms = topic_replayable_since_ms(topic, b->clock.time_ms);
     request->info = info;
     if (topic->metadata != NULL)
         request->metadata = blob_get(topic->metadata);
@@ -109,7 +109,7 @@ api_topic(struct broker *b, const struct queue *topic, struct api_request *reque
     } else if (topic == NULL) {
         code = FAILURE_NO_TOPIC;
     } else if (request->operation == API_TOPIC_GET) {
-        code = describe(topic, request);
+        code = describe(b, topic, request);
     } else if (request->operation == API_TOPIC_SET) {
         code = api_queue_change(b, topic, request, &batch);
     } else if (api_topic_has_archive_policy(topic)) {

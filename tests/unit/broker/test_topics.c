@@ -245,6 +245,12 @@ START_TEST(the_lag_is_kept_beyond_archive_days_for_the_retention_of_its_queue)
     uint64_t since_ms = topic_replayable_since_ms(news_queue(&n, "news"),
                                                   broker_cluster_time_ms(n.w.b));
     ck_assert_uint_eq(topic_seek(topic(), since_ms).sequence, 4);
+    struct api_request *get =
+        execute(&n.w, api_request_new(API_TOPIC_GET, 1,
+                                      slice_from_text(TOPIC_NAME_PREFIX "news"), 0));
+    ck_assert_uint_eq(get->code, 0);
+    ck_assert_uint_eq(get->info->archive_since_ms, since_ms);
+    rpc_free(&get->rpc);
     ck_assert_uint_eq(news_subscribe(&n, "late", ALL, topic()->since_ms),
                       FAILURE_RANGE);
     ck_assert_uint_eq(news_subscribe(&n, "late", ALL, since_ms - 1), FAILURE_RANGE);
