@@ -2,6 +2,7 @@
 #include "broker/import_position.h"
 
 #include "base/reserved_name.h"
+#include "broker/internal.h"
 #include "queue/digest.h"
 #include "queue/subscription.h"
 
@@ -30,8 +31,10 @@ import_topic_continues(const struct queue *topic, const struct import_topic *exp
 bool
 import_can_read_later(const struct queue *q,
                       const struct queue *topic,
-                      const struct import_frame *frame)
+                      const struct import_frame *frame,
+                      uint64_t now_ms)
 {
+    const struct message_fields *fields = &frame->message.stored.message.fields;
     uint64_t sequence = frame->sequence;
     if (!import_topic_continues(topic, &frame->topic) ||
         sequence >= frame->topic.end_sequence || topic->fence.phase != FENCE_NONE ||
@@ -40,12 +43,14 @@ import_can_read_later(const struct queue *q,
     const struct subscription *sub = subscription_find(topic, slice_from_text(q->name));
     /* An overflow keeps nothing for a subscription that does not exist yet. */
     bool has_archive = topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0;
-    if (frame->message.stored.message.fields.is_replayed)
+    if (fields->is_replayed)
         return has_archive && sub != NULL && !sub->fields.position.is_paused;
-    /* A JMS subscriber loses its subscription if its access key is missing here. */
+    /* A JMS subscriber loses its subscription if its access key is missing here. Until the
+     * subscription exists, nothing keeps its messages beyond archive-days, so allow a day for the import. */
     if (sub == NULL)
         return has_archive && !name_is_subscriber(slice_from_text(q->name)) &&
-               topic->topic->subscription_count < LIMIT_SUBSCRIPTIONS;
+               topic->topic->subscription_count < LIMIT_SUBSCRIPTIONS &&
+               fields->received_ms >= topic_replayable_since_ms(topic, now_ms + DAY_MS);
     return sub->fields.position.is_behind &&
            sub->fields.position.cursor.sequence <= sequence;
 }
@@ -62,18 +67,14 @@ import_position(const struct queue *topic,
                                              .cursor = t->end,
                                              .rewind = exported->rewind};
     position.rewind.origin = (struct cursor){0, 0};
-    bool can_read = topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0 ||
-                    name_is_subscriber(frame->binding.queue);
     if (import_topic_continues(topic, &frame->topic)) {
-        if (can_read)
-            position.cursor = topic_seek_sequence(t, sequence);
+        position.cursor = topic_seek_sequence(t, sequence);
         position.from_ms = exported->from_ms;
         if (exported->rewind.origin.sequence != 0)
             position.rewind.origin = topic_seek_sequence(
                 t, min_u64(exported->rewind.origin.sequence, t->end.sequence));
         position.missed = excess_u64(position.cursor.sequence, sequence);
-    } else if (can_read && frame->topic.backup_ms != 0 &&
-               frame->topic.backup_ms <= t->last_ms) {
+    } else if (frame->topic.backup_ms != 0 && frame->topic.backup_ms <= t->last_ms) {
         position.from_ms = frame->topic.backup_ms;
         position.cursor = topic_seek(t, position.from_ms);
     }

@@ -20,7 +20,8 @@ bool import_topic_continues(const struct queue *topic,
 /* Returns true if q can read the message of an IMPORT_UNREAD frame from `topic`, which may be NULL. */
 bool import_can_read_later(const struct queue *q,
                            const struct queue *topic,
-                           const struct import_frame *frame);
+                           const struct import_frame *frame,
+                           uint64_t now_ms);
 
 /* Returns the position in `topic` for the subscription of an IMPORT_BINDING frame whose next message
  * has this sequence number. Its `missed` counts only the messages from there on that the topic lacks. */

@@ -96,6 +96,8 @@ abandoned_bytes(const struct broker *b, const struct queue *topic)
 {
     const struct topic *t = topic->topic;
     uint64_t from = t->end.position;
+    if (queue_is_importing(topic))
+        return 0; /* Its subscriptions are imported last. */
     for (uint32_t i = 0; i < t->subscription_count; i++) {
         const struct subscription *sub = t->subscriptions[i];
         if (sub->fields.position.is_behind && !is_abandoned(b, sub))

@@ -3,15 +3,14 @@
  * A JMS subscriber needs only the consume permission, so the publishers must not depend on it. If it
  * is full, it falls behind as it would on a topic with an archive. The topic then archives its
  * messages until all subscribers have caught up. That temporary archive is the topic's overflow.
- * It also keeps the messages of a suspended subscription (broker/grants.h).
  *
  * A subscriber that still reads never loses a message for lack of space: publishes are rejected
  * instead (broker/disk_space.h). The segments that only other subscribers need are abandoned. Those
  * of all topics share a quarter of the disk. Beyond that, their subscribers miss the oldest messages,
  * which are counted and reported (broker/backfill.h).
  *
- * Any other subscription uses the overflow from a pause until it has caught up, and is not abandoned
- * while its queue exists. */
+ * Any other subscription uses the overflow from a pause or suspension (broker/grants.h) until it has
+ * caught up, and is not abandoned while its queue exists. */
 #ifndef HF_BROKER_OVERFLOW_H
 #define HF_BROKER_OVERFLOW_H
 

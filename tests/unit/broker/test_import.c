@@ -23,6 +23,7 @@
 struct stream {
     struct bytes frames;
     struct import_progress progress;
+    bool lacks_archive;
 };
 
 static struct news n;
@@ -66,6 +67,8 @@ begin_named(struct stream *s,
     struct queue_spec spec;
     struct bytes out = {0};
     world_spec(&spec, name);
+    if (s->lacks_archive)
+        spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
     q->create.name = spec.name;
     q->dead_letter_queue = slice_from_text(dead_letter_queue);
     q->messages = messages;
@@ -663,6 +666,61 @@ START_TEST(later_tasks_do_not_evict_a_bookmark)
 }
 END_TEST
 
+/* The lag is older than archive-days. In the second run, it is in an overflow. */
+START_TEST(an_imported_topic_keeps_the_lag_until_its_subscription_arrives)
+{
+    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
+    binding.binding.position.is_behind = binding.binding.position.is_paused = true;
+    world_tick(w, 8 * DAY_MS);
+    begin(&queue, 0);
+    finish(&queue);
+    topic.lacks_archive = _i == 1;
+    begin(&topic, 4);
+    put_position(1, PAST_MS);
+    for (uint16_t i = 1; i <= 4; i++)
+        put_archived(i, i, PAST_MS);
+    flush(&topic);
+    world_tick(w, HOUR_MS);
+    import_frame_put(&topic.frames, &binding);
+    finish(&topic);
+    broker_set_paused(w->b, news_subscription(&n, "demo"), false);
+    ck_assert_str_eq(news_consume(&n), "1 2 3 4");
+}
+END_TEST
+
+START_TEST(an_overflow_is_not_abandoned_before_its_import_ends)
+{
+    topic.lacks_archive = true;
+    begin(&topic, 1000);
+    put_position(1, PAST_MS);
+    for (uint16_t i = 1; i <= 1000; i++)
+        put_archived(i, i, PAST_MS);
+    flush(&topic);
+    uint64_t size_bytes = topic_archive_bytes(news_queue(&n, "news")->topic);
+    broker_set_free_space(w->b, STORE_ARCHIVE,
+                          (struct disk_space){2 * (int64_t)size_bytes, 1});
+    news_advance(&n, 20);
+    ck_assert_uint_eq(broker_trimmed_bytes(w->b), 0);
+}
+END_TEST
+
+START_TEST(unread_messages_that_expire_before_the_binding_arrives_are_not_skipped)
+{
+    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
+    import_news();
+    world_tick(w, 7 * DAY_MS - 2 * HOUR_MS);
+    begin(&queue, 4);
+    for (uint16_t i = 1; i <= 4; i++)
+        put_message_in(reader_frame(IMPORT_UNREAD, i),
+                       (struct message){.id = id_of(i)});
+    flush(&queue);
+    world_tick(w, 2 * HOUR_MS);
+    import_frame_put(&queue.frames, &binding);
+    finish(&queue);
+    assert_delivers_unread_once();
+}
+END_TEST
+
 Suite *
 suite_import(void)
 {
@@ -693,6 +751,11 @@ suite_import(void)
                         3);
     tcase_add_test(tc, unread_messages_arrive_once_despite_failovers);
     tcase_add_test(tc, later_tasks_do_not_evict_a_bookmark);
+    tcase_add_loop_test(
+        tc, an_imported_topic_keeps_the_lag_until_its_subscription_arrives, 0, 2);
+    tcase_add_test(tc, an_overflow_is_not_abandoned_before_its_import_ends);
+    tcase_add_test(
+        tc, unread_messages_that_expire_before_the_binding_arrives_are_not_skipped);
     suite_add_tcase(suite, tc);
     return suite;
 }
