@@ -266,6 +266,22 @@ test("a pause outlasts the return of a permission, and a restore does not revive
   assert.equal((await run("subscription show kept")).state, "suspended");
 });
 
+test("a restored topic without an archive keeps the messages of a suspended binding", async () => {
+  await run("topic create held-news archive-max-bytes=0");
+  await run("queue create held");
+  assert.equal(await codeOf(await withKey("holder", "held*:manage"), { cmd: "subscription bind", name: "held", topic: "held-news" }), 0);
+  await run("key set holder --allow held:manage");
+  await t.publish("held-news", texts("waiting"));
+  const file = join(t.cluster.dir, "held.backup");
+  await t.json("backup --queue held", file);
+  await run("topic delete held-news");
+  await t.json("topic restore held-news", file);
+  const { state, lag, missed } = await run("subscription show held");
+  assert.deepEqual([state, lag, missed], ["suspended", 1, 0]);
+  await run("key set holder --allow held*:manage");
+  assert.deepEqual(bodies(await t.consume("held", 1)), ["waiting"]);
+});
+
 test("dead letters stay in their queue while the key that set dead-letter-queue may not publish there", async () => {
   for (const queue of ["leaky", "victim"]) await run(`queue create ${queue}`);
   const key = await run("key create leaker --allow", "leaky:manage victim:publish");
