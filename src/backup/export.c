@@ -472,8 +472,8 @@ put_unread(struct exporter *e,
                 subscription_wants(sub, replay, &publish, &steps);
             if (is_wanted && !is_dry) {
                 bytes_clear(&stored);
-                subscription_put_copy(&stored, sub, &publish,
-                                      replay != NULL ? e->state->timestamp_ms : 0);
+                subscription_put_copy(&stored, sub, &publish, replay != NULL,
+                                      e->state->timestamp_ms);
                 frame.message.stored.encoded = slice_of(stored.data, stored.size);
                 put_frame(e, &frame);
             }

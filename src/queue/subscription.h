@@ -160,11 +160,13 @@ bool subscription_wants(struct subscription *sub,
                         const struct record_publish *publish,
                         uint64_t *steps);
 /* Appends the copy of an archived message that the subscription's queue would get, as a stored message
- * (queue/stored_message.h). replayed_ms is the time of the replay, or 0 for a first delivery. */
+ * (queue/stored_message.h). is_task is true for a replay task. A copy that a task or a rewind repeats
+ * starts its retention at now_ms. Only the former is marked as replayed, by which an import knows it. */
 void subscription_put_copy(struct bytes *out,
                            const struct subscription *sub,
                            const struct record_publish *publish,
-                           uint64_t replayed_ms);
+                           bool is_task,
+                           uint64_t now_ms);
 
 /* --- State operations --- */
 

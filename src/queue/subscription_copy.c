@@ -204,19 +204,23 @@ void
 subscription_put_copy(struct bytes *out,
                       const struct subscription *sub,
                       const struct record_publish *publish,
-                      uint64_t replayed_ms)
+                      bool is_task,
+                      uint64_t now_ms)
 {
     uint8_t envelope[ORIGIN_ENVELOPE_BYTES];
     struct record_publish copy = copy_archived(sub, publish, envelope);
     struct message_position position = {.queue = sub->queue};
-    copy.fields.is_replayed = replayed_ms != 0;
-    position_renew(&position, &copy.fields, replayed_ms);
+    copy.fields.is_replayed = is_task;
+    if (is_task || envelope_read(publish->envelope).sequence <
+                       sub->fields.position.rewind.origin.sequence)
+        position_renew(&position, &copy.fields, now_ms);
     struct message m = {
         .queue = sub->queue,
         .id = copy.id,
         .fields = copy.fields,
         .state = MESSAGE_WAITING,
-        .ready_ms = max_u64(message_fields_ready_ms(&copy.fields), replayed_ms),
+        .ready_ms =
+            max_u64(message_fields_ready_ms(&copy.fields), is_task ? now_ms : 0),
         .delivery = position.delivery,
         .body = message_blob_new(&copy, false),
     };

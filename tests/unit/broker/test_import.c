@@ -505,6 +505,30 @@ START_TEST(an_imported_rewind_keeps_the_lag)
 }
 END_TEST
 
+/* Otherwise a message that is older than the queue's retention would expire when it is restored. */
+START_TEST(an_export_restarts_the_retention_of_what_a_rewind_repeats)
+{
+    struct subscription_position position = {
+        .is_paused = true,
+        .is_behind = true,
+        .rewind = {.is_set = true, .origin.sequence = 2}};
+    const struct subscription *sub = import_subscription(position, "");
+    uint8_t envelope[ENVELOPE_HEADER_BYTES] = {0};
+    struct record_publish publish = {.id = id_of(1),
+                                     .fields = fields_of_empty_body(PAST_MS),
+                                     .envelope = slice_of(envelope, sizeof envelope)};
+    struct bytes out = {0};
+    struct stored_message copy;
+    publish.fields.envelope_size = sizeof envelope;
+    put_u64(envelope, (uint64_t)_i);
+    subscription_put_copy(&out, sub, &publish, false, PAST_MS + HOUR_MS);
+    ck_assert_int_eq(stored_message_decode(slice_of(out.data, out.size), 0, &copy),
+                     ST_OK);
+    ck_assert_uint_eq(copy.message.delivery.renewed_secs, _i == 1 ? 3600 : 0);
+    bytes_fini(&out);
+}
+END_TEST
+
 /* The exported subscription was running, suspended, or at the end of a rewind. */
 START_TEST(an_imported_subscription_without_its_key_is_suspended)
 {
@@ -743,6 +767,8 @@ suite_import(void)
     tcase_add_test(tc, a_position_and_an_archived_message_roll_back_exactly);
     tcase_add_test(tc, an_archive_that_repeats_an_id_delivers_both_messages);
     tcase_add_loop_test(tc, an_imported_rewind_keeps_the_lag, 0, 2);
+    tcase_add_loop_test(tc, an_export_restarts_the_retention_of_what_a_rewind_repeats,
+                        1, 3);
     tcase_add_loop_test(tc, an_imported_subscription_without_its_key_is_suspended, 0,
                         3);
     tcase_add_test(tc, an_archive_with_too_many_small_segments_is_rejected);
