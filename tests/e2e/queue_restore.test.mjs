@@ -246,9 +246,10 @@ test("a restore counts and reports the messages that neither the backup nor the 
   const file = await backup();
   await t.json("queue delete gap --yes");
   await t.publish("bare", plain(4));
-  assert.match((await t.ctl(`queue restore gap ${file}`)).err, /'gap' has missed 7 messages of the topic 'bare'/);
-  assert.equal((await bindings("bare"))[0].missed, 7);
-  await until(async () => /has missed 7 messages/.test((await t.ctl("problems")).out));
+  assert.match((await t.ctl(`queue restore gap ${file}`)).err, /'gap' has missed 4 messages of the topic 'bare'/);
+  assert.equal((await bindings("bare"))[0].missed, 4);
+  await until(async () => /has missed 4 messages/.test((await t.ctl("problems")).out));
+  assert.deepEqual(bodies(await t.consume("gap", 3)), bodies(plain(3)));
 });
 
 test("only an administrator of the cluster can restore, also under a new name and over the admin port", async () => {

@@ -390,14 +390,14 @@ test("a future EndingPoint pauses a dedicated queue's subscription, and a new Re
   assert.equal(await isPaused(), false);
 });
 
-test("a ReplayPolicy needs permissions on the topic and the queue, and fails if the archive is removed", async () => {
+test("a ReplayPolicy needs permissions on the topic and the queue, and fails if the archive is trimmed", async () => {
   const TopicArn = await createTopic("gap.fifo", ARCHIVED);
   const ReplayPolicy = replayPolicy((await attributesOf("GetTopicAttributes", { TopicArn })).BeginningArchiveTime);
   await publish("gap.fifo", "a", { MessageGroupId: "g" });
   const SubscriptionArn = await subscribe("gap.fifo", "gap", { ReplayPolicy });
   for (const kind of ["topics", "queues"])
     await refused("403 AuthorizationError", /./, ...change(SubscriptionArn, "ReplayPolicy", ReplayPolicy), await keyFor(`gap-${kind}`, `${kind}/gap*:manage`));
-  await t.json("topic set gap.fifo archive-max-bytes=0");
+  await t.json("topic set gap.fifo archive-max-bytes=1");
   await until(async () => (await attributesOf("GetTopicAttributes", { TopicArn })).BeginningArchiveTime !== JSON.parse(ReplayPolicy).StartingPoint);
   await createQueue("gap");
   await until(async () => (await attributesOf("GetSubscriptionAttributes", { SubscriptionArn })).ReplayStatus === "Failed");
