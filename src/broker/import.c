@@ -616,7 +616,7 @@ place_binding(struct import *x,
         note_messages(x, frame, "lacks up to",
                       excess_u64(frame->topic.end_sequence, at.sequence),
                       ": delete the queue and restore it again when it can be bound");
-        /* A bookmark also keeps subscriber_prepare() from replacing the queue. */
+        /* A bookmark also keeps subscriber_prepare() from binding the queue. */
         if ((at.sequence > frame->sequence || name_is_durable(frame->binding.queue)) &&
             !import_bookmark_set(&x->tasks[0].import, frame, at.sequence))
             note_messages(x, frame, "will again receive up to",

@@ -148,11 +148,13 @@ admit_share(const struct broker *b, const struct topic *t)
 }
 
 /* Creates the topic if it is missing, and then creates or replaces the queue and its
- * subscription. Returns 0 or an error code. */
+ * subscription. If keeps_queue is true, subscribes the existing queue instead. Returns 0 or an
+ * error code. */
 static unsigned
 create(struct broker *b,
        const struct login_fields *login,
-       const struct subscription_options *options)
+       const struct subscription_options *options,
+       bool keeps_queue)
 {
     struct slice name = slice_of(login->link.name, login->link.name_size);
     struct slice topic = slice_of(login->node.topic, login->node.topic_size);
@@ -170,6 +172,8 @@ create(struct broker *b,
     const struct queue *old = state_queue_by_name(b->state, name);
     if (old != NULL && b->is_full)
         return FAILURE_NO_DISK_SPACE;
+    if (keeps_queue)
+        return broker_bind(b, source, name, options, 0);
     if (old != NULL)
         (void)!broker_delete_queue(b, name, &batch);
     code = link_create(b, name, login->link.options, source);
@@ -198,8 +202,8 @@ subscriber_prepare(struct broker *b, struct request *login)
     struct slice name = slice_of(link->name, link->name_size);
     const struct queue *q = state_queue_by_name(b->state, name);
     if (q == NULL || temporary_has_ended(b, leader_queue_of(q)))
-        return create(b, login->login, &options);
-    /* A restored queue must not be replaced while it waits for its subscription. */
+        return create(b, login->login, &options, false);
+    /* A restored queue waits for its own subscription, which has its position. */
     const struct queue_task *import = import_task_of(q);
     if (import != NULL && import->state == TASK_RUNNING)
         return FAILURE_MOVING;
@@ -208,13 +212,16 @@ subscriber_prepare(struct broker *b, struct request *login)
         return FAILURE_NO_TOPIC;
     if (!node->is_shared)
         take_over(b, leader_queue_of(q), &login->rpc);
+    /* The old topic and filter are unknown, so nothing shows that the client has changed them. */
+    if (name_is_durable(name) && q->subscription_count == 0)
+        return create(b, login->login, &options, true);
     const struct queue *topic =
         state_queue_by_name(b->state, slice_of(node->topic, node->topic_size));
     if (has_options(subscription_find(topic, name), &options))
         return 0;
     return subscriber_has_consumers(leader_queue_of(q), NULL)
                ? FAILURE_SUBSCRIBER_ACTIVE
-               : create(b, login->login, &options);
+               : create(b, login->login, &options, false);
 }
 
 unsigned

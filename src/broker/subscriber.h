@@ -24,7 +24,8 @@ struct subscription;
  *
  * If the queue exists with another topic, selector or no-local filter, it is replaced and its
  * messages are discarded. An unshared subscriber's link closes any link that another connection
- * has to the queue. A restored queue is never replaced while it waits for its topic.
+ * has to the queue. A durable queue that has lost its subscription keeps its messages and is
+ * subscribed again, unless it was restored and waits for its topic.
  *
  * Returns 0 or an error code. FAILURE_SUBSCRIBER_ACTIVE means that the queue's consumers prevent the
  * attach. */

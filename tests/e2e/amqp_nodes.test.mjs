@@ -314,6 +314,22 @@ for (const order of [["topic"], ["queue"], ["topic", "queue"], ["queue", "topic"
   });
 }
 
+test("a durable subscriber keeps its messages if it reconnects after its topic was deleted", async () => {
+  for (const isRecreated of [false, true]) {
+    const name = `news16-${isRecreated}`;
+    const connection = await open({ key: alice, container_id: name });
+    await detach(await durable(connection, name, name));
+    await publish(connection, topic(name), "1", "2");
+    ctl("topic", "delete", name, "--yes");
+    if (isRecreated) ctl("topic", "create", name);
+    const subscriber = await durable(connection, name, name);
+    assert.deepEqual(await drained(subscriber), ["1", "2"]);
+    await detach(subscriber);
+    await publish(connection, topic(name), "3");
+    assert.deepEqual(await drained(await durable(connection, name, name)), ["3"]);
+  }
+});
+
 test("a lost overflow fails a default backup, but a lost archive that nobody needs does not", async () => {
   const connection = await open({ key: alice, container_id: "lost" });
   const backup = () => ctl("backup", `${cluster.dir}/lost.backup`, "--yes");
