@@ -9,7 +9,8 @@ static const struct consumer_policy policies[CONSUMER_KIND_COUNT] = {
         .has_default_backoff = true,
         .counts_retries = true,
         .on_close = CLOSE_REQUEUES,
-        .isolation_ms = 30000,
+        .isolation_ms = 5000,
+        .isolation_periods = 6,
     },
     [CONSUMER_WEBSOCKET_EXTENDED] = {
         .allows_zero_capacity = true,
@@ -18,7 +19,9 @@ static const struct consumer_policy policies[CONSUMER_KIND_COUNT] = {
         .counts_retries = true,
         .counts_timeouts = true,
         .on_close = CLOSE_REQUEUES,
-        .isolation_ms = 30000,
+        .isolation_ms = 5000,
+        .isolation_periods = 6,
+        .settles_partial_batches = true,
         .always_counts_losses = true,
     },
     [CONSUMER_AMQP_RESTRICTED] = {
@@ -31,6 +34,7 @@ static const struct consumer_policy policies[CONSUMER_KIND_COUNT] = {
         /* The clients expect every delivery within the limit to be immediate. */
         .isolates_late = true,
         .isolation_ms = 2000,
+        .isolation_periods = 1,
     },
     [CONSUMER_AMQP_PLAIN] = {
         .uses_credit = true,
@@ -47,6 +51,7 @@ static const struct consumer_policy policies[CONSUMER_KIND_COUNT] = {
         .on_close = CLOSE_RELEASES,
         /* The consumer may wait for a whole batch before it settles anything. */
         .isolation_ms = 2000,
+        .isolation_periods = 1,
         .always_counts_losses = true,
     },
 };

@@ -51,6 +51,10 @@ struct consumer_policy {
     bool isolates_late;
     /* The first isolation period of a suspect. */
     uint32_t isolation_ms;
+    /* The number of periods in each round during which isolations may start. */
+    uint8_t isolation_periods;
+    /* The consumer never waits indefinitely for a batch to fill. */
+    bool settles_partial_batches;
 };
 
 /* Returns the static policy for a kind of consumer. */

@@ -4,14 +4,19 @@
 #include "broker/isolation.h"
 
 #include "broker/dispatch.h"
+#include "broker/failures.h"
 #include "broker/internal.h"
 #include "broker/lease.h"
+#include "queue/message_history.h"
 
 /* A single loss is usually an ordinary restart, which must not slow the queue down. */
 #define SUSPECT_LOSSES    2
 #define PERIOD_MAX_MS     (UINT64_C(34) * 3600 * 1000)
 #define PERIOD_RAISES_MAX 8
-#define ROUND_PERIODS     4
+#define ROUND_WINDOWS     4
+/* From this attempt on, a crash loop raises the period without evidence, at most LOOP_RAISES_MAX times. */
+#define LOOP_ATTEMPTS     10
+#define LOOP_RAISES_MAX   2
 /* The search for the least busy consumer examines at most this many ready consumers. */
 #define CANDIDATES_MAX    64
 
@@ -50,10 +55,36 @@ period_ms(const struct consumer *consumer, const struct message *m)
                    PERIOD_MAX_MS);
 }
 
+/* Returns true if a shared loss of the suspect m should raise its period. A consumer that collects a
+ * batch waits for the whole period, so the expiry of a period does not prove that it was too short. */
+static bool
+needs_longer_period(const struct broker *b, const struct message *m, uint8_t kind)
+{
+    const struct session *x = m->consumer;
+    const struct consumer *consumer = consumer_of(x);
+    uint64_t lost_ms = x->is_saved ? x->saved_ms : b->clock.time_ms;
+    uint64_t limit_ms = period_ms(consumer, m);
+    if (consumer->policy->settles_partial_batches || kind == MSG_HISTORY_TIMED_OUT)
+        return true;
+    if (lost_ms > m->delivered_ms + 2 * limit_ms ||
+        consumer->settled_ms > m->delivered_ms + limit_ms)
+        return true;
+    /* Slow jobs before one that crashes at once look exactly like a batch. */
+    return attempt_of(m) >= LOOP_ATTEMPTS &&
+           (m->delivery.shared_losses < SUSPECT_LOSSES + LOOP_RAISES_MAX ||
+            m->queue->settings[SETTING_ACK_TIMEOUT_SECS] > 0);
+}
+
 uint64_t
 isolation_requeue_lost(struct broker *b, struct message *m, bool is_alone, uint8_t kind)
 {
     leader_queue_of(m->queue)->isolation_round_ms = 0;
+    if (!is_alone && m->delivery.shared_losses >= SUSPECT_LOSSES &&
+        !needs_longer_period(b, m, kind)) {
+        /* The delivery has failed, but the loss count, which sets the period, stays the same. */
+        failures_add(m, kind, b->clock.time_ms);
+        return requeue_failed(b, m, RETURN_INTERRUPTED, kind);
+    }
     return requeue_failed(b, m, is_alone ? RETURN_SOLO_LOSS : RETURN_SHARED_LOSS, kind);
 }
 
@@ -82,24 +113,6 @@ least_busy(struct consumer *first, const struct message *m)
     return best;
 }
 
-struct consumer *
-isolation_select(struct broker *b, struct consumer *first, const struct message *m)
-{
-    struct leader_queue *lq = first->lq;
-    uint64_t now_ms = b->clock.time_ms;
-    if (!can_isolate(first, m) || !isolation_is_suspect(m))
-        return first;
-    if (lq->isolation_round_ms == 0 ||
-        now_ms >= lq->isolation_round_ms + ROUND_PERIODS * period_ms(first, m))
-        lq->isolation_round_ms = now_ms;
-    uint64_t until_ms = lq->isolation_round_ms + period_ms(first, m);
-    if (now_ms >= until_ms)
-        return first;
-    struct consumer *consumer = first->selective != NULL ? first : least_busy(first, m);
-    consumer_restrict(b, consumer, RESTRICTION_DRAINING, until_ms);
-    return consumer;
-}
-
 /* Returns the consumer's last unacked message if it is a suspect, and otherwise NULL. */
 static struct message *
 suspect_of(const struct consumer *consumer)
@@ -109,6 +122,43 @@ suspect_of(const struct consumer *consumer)
         return NULL;
     struct message *m = CONTAINER_OF(unacked->head.prev, struct message, in_unacked);
     return isolation_is_suspect(m) ? m : NULL;
+}
+
+/* Returns true if the consumer still has a suspect, and has had a message for at least limit_ms. */
+static bool
+has_outlasted(const struct broker *b,
+              const struct consumer *consumer,
+              uint64_t limit_ms)
+{
+    if (suspect_of(consumer) == NULL)
+        return false;
+    const struct message *oldest =
+        CONTAINER_OF(consumer->session->unacked.head.next, struct message, in_unacked);
+    return b->clock.time_ms >= oldest->delivered_ms + limit_ms;
+}
+
+struct consumer *
+isolation_select(struct broker *b, struct consumer *first, const struct message *m)
+{
+    struct leader_queue *lq = first->lq;
+    uint64_t now_ms = b->clock.time_ms;
+    if (!can_isolate(first, m) || !isolation_is_suspect(m))
+        return first;
+    uint64_t limit_ms = period_ms(first, m);
+    uint64_t window_ms = first->policy->isolation_periods * limit_ms;
+    if (lq->isolation_round_ms == 0 ||
+        now_ms >= lq->isolation_round_ms + ROUND_WINDOWS * window_ms)
+        lq->isolation_round_ms = now_ms;
+    uint64_t until_ms = min_u64(lq->isolation_round_ms + window_ms, now_ms + limit_ms);
+    if (now_ms >= until_ms)
+        return first;
+    struct consumer *consumer = first->selective != NULL ? first : least_busy(first, m);
+    if (has_outlasted(b, consumer, limit_ms)) {
+        lq->isolation_round_ms = excess_u64(now_ms, window_ms); /* Ends the window. */
+        return first;
+    }
+    consumer_restrict(b, consumer, RESTRICTION_DRAINING, until_ms);
+    return consumer;
 }
 
 void

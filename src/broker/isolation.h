@@ -12,9 +12,10 @@
  *
  * Handlers may run for hours, so both steps have a time limit, which is called the suspect's
  * isolation period. All suspects of a queue also share a round. They are isolated only during
- * the first period of a round, and a round lasts four periods. Many slow suspects therefore
- * cannot reduce the queue to one message at a time. If a limit cuts the isolation short, the
- * crashing message causes another shared loss, which makes its period four times as long.
+ * its first quarter, the window, which ends early if a consumer outlasts a period. Slow suspects
+ * therefore cannot reduce the queue to one message at a time, and a batch fills after one period.
+ * If a limit cuts the isolation short, the crashing message causes another shared loss. That makes
+ * its period four times as long if needs_longer_period() finds a reason.
  *
  * The loss counts are replicated. The remaining state belongs to the leader and affects only
  * how soon the crashing message is found. */

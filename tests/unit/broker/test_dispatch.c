@@ -15,6 +15,7 @@
 
 #define GOOD       "g-" /* Is acked after 2 seconds. */
 #define SLOW       "s-" /* Is acked after a minute. */
+#define SLOWER     "m-" /* Is acked after 200 seconds. */
 #define LONG       "l-" /* Is acked after 10 hours. */
 #define CRASH      "c-" /* Crashes its worker after a second. */
 #define LATE_CRASH "x-" /* Crashes its worker after 100 seconds. */
@@ -67,6 +68,7 @@ duration_secs(char kind)
            : kind == 'g' ? 2
            : kind == 's' ? 60
            : kind == 'x' ? 100
+           : kind == 'm' ? 200
                          : 10 * HOUR_SECS;
 }
 
@@ -331,6 +333,33 @@ START_TEST(many_slow_suspects_are_isolated_for_a_limited_time)
 }
 END_TEST
 
+START_TEST(a_worker_that_collects_a_batch_waits_briefly_after_each_crash)
+{
+    set_setting(&w, SETTING_MAX_DELIVERIES, 3);
+    publish(LONG, 10);
+    start_workers(1, 10, false);
+    for (int i = 0; i < 9; i++) {
+        restart(&workers[0]);
+        run_for(10 + 5); /* The saved session expires first. */
+        ck_assert_uint_eq(workers[0].job_count, 10);
+    }
+}
+END_TEST
+
+/* The cases are a base worker, a library worker, and a base worker with an ack timeout. */
+START_TEST(a_job_that_crashes_at_once_is_found_behind_slow_jobs)
+{
+    set_setting(&w, SETTING_MAX_DELIVERIES, 3);
+    set_setting(&w, SETTING_ACK_TIMEOUT_SECS, _i == 2 ? 600 : 0);
+    publish(_i == 0 ? SLOW : SLOWER, 3);
+    publish(CRASH, 1);
+    start_workers(1, 10, _i == 1);
+    finish(1500);
+    expect_dead(CRASH, 1);
+    ck_assert_uint_eq(acks, 3);
+}
+END_TEST
+
 /* Leaves two waiting suspects, and no worker. */
 static void
 make_suspects(const char *text)
@@ -352,7 +381,7 @@ START_TEST(a_long_handler_delays_suspects_and_other_jobs_only_briefly)
     struct request *r = world_request(RPC_CAPACITY, workers[0].conn);
     r->capacity = 10;
     world_send(&w, r);
-    run_for(29);
+    run_for(4);
     ck_assert_uint_eq(workers[0].received, 1);
     run_for(3);
     ck_assert_uint_eq(acks, 5);
@@ -559,6 +588,8 @@ suite_dispatch(void)
                         0, 2);
     tcase_add_test(tc, round_robin_applies_until_it_is_turned_off);
     tcase_add_test(tc, a_paused_queue_accepts_publishes_and_acks_but_delivers_nothing);
+    tcase_add_test(tc, a_worker_that_collects_a_batch_waits_briefly_after_each_crash);
+    tcase_add_loop_test(tc, a_job_that_crashes_at_once_is_found_behind_slow_jobs, 0, 3);
     suite_add_tcase(suite, tc);
     return suite;
 }

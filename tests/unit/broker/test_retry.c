@@ -413,6 +413,43 @@ ack_and_publish(const struct uuid *id)
     commit();
 }
 
+/* Returns the number of seconds until `count` messages are in flight. */
+static unsigned
+collect(unsigned count)
+{
+    unsigned secs = 0;
+    for (; world_queue(&w)->counts.in_flight < count && secs < 100; secs++) {
+        world_tick(&w, 1000);
+        commit();
+    }
+    return secs;
+}
+
+START_TEST(repeated_crashes_delay_a_transacted_consumer_for_a_bounded_time)
+{
+    struct uuid ids[5];
+    set_setting(&w, SETTING_MAX_DELIVERIES, _i == 0 ? 0 : 5);
+    for (int i = 0; i < 5; i++)
+        ids[i] = send_text(&w, "job", 0);
+    for (int crashes = 0; crashes <= 20; crashes++) {
+        if (crashes > 0)
+            crash();
+        attach(_i == 2 ? 0 : LINK_STANDARD_OUTCOMES);
+        ck_assert_uint_le(collect(5), crashes < 10 ? 2 : 32);
+    }
+    struct transaction *t = transaction_new();
+    for (int i = 0; i < 5; i++) {
+        struct settle_fields ack = {
+            .id = ids[i], .has_id = true, .outcome = OUTCOME_ACK};
+        ck_assert_uint_eq(transaction_add_settlement(t, 0, &ack), 0);
+    }
+    t->credential.key = KEY_ANONYMOUS;
+    world_send(&w, transaction_request_new(t, WORKER, slice_of(NULL, 0)));
+    commit();
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
+}
+END_TEST
+
 START_TEST(a_full_target_uses_up_no_attempts)
 {
     set_setting(&w, _i == 0 ? SETTING_MAX_RETRIES : SETTING_MAX_DELIVERIES, 2);
@@ -451,6 +488,8 @@ suite_retry(void)
     tcase_add_test(tc, a_plain_link_that_collects_a_batch_waits_only_briefly);
     tcase_add_test(tc, a_reinstated_lease_counts_as_one_delivery);
     tcase_add_loop_test(tc, a_full_target_uses_up_no_attempts, 0, 2);
+    tcase_add_loop_test(
+        tc, repeated_crashes_delay_a_transacted_consumer_for_a_bounded_time, 0, 3);
     suite_add_tcase(suite, tc);
     return suite;
 }
