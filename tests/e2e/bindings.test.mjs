@@ -256,12 +256,12 @@ test("a binding is suspended without loss while its key lacks a permission", asy
 test("a pause outlasts the return of a permission, and a restore does not revive a revoked binding", async () => {
   await run("topic create kept-news");
   await run("queue create kept");
-  assert.equal(await codeOf(await withKey("keeper", "kept*:manage"), { cmd: "subscription bind", name: "kept", topic: "kept-news" }), 0);
+  assert.equal(await codeOf(await withKey("binder", "kept*:manage"), { cmd: "subscription bind", name: "kept", topic: "kept-news" }), 0);
   const file = join(t.cluster.dir, "kept.backup");
   await t.json("backup --queue kept", file);
-  for (const line of ["key set keeper --allow kept:manage", "subscription pause kept", "key set keeper --allow kept*:manage"]) await run(line);
+  for (const line of ["key set binder --allow kept:manage", "subscription pause kept", "key set binder --allow kept*:manage"]) await run(line);
   assert.equal((await run("subscription show kept")).state, "paused");
-  for (const line of ["key delete keeper", "queue delete kept"]) await run(line);
+  for (const line of ["key delete binder", "queue delete kept"]) await run(line);
   await t.json("queue restore kept", file);
   assert.equal((await run("subscription show kept")).state, "suspended");
 });

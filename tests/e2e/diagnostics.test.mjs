@@ -110,7 +110,7 @@ test("messages are searched by state and text, in pages, without being consumed"
   const { help, ...leaseSecs } = q.settings.find((s) => s.name === "lease-secs");
   assert.match(help, /visibility timeout/);
   assert.match((await t.ctl("queue explain jobs")).out, /^lease-secs=30\n {4}The visibility timeout/m);
-  assert.deepEqual(leaseSecs, { name: "lease-secs", may_set: true, value: 30, min: 0, max: 43200 });
+  assert.deepEqual(leaseSecs, { name: "lease-secs", protocols: ["sqs", "smq"], may_set: true, value: 30, min: 0, max: 43200 });
 
   await consumer.ask({ id: ids[0], ack: 1 });
   assert.match((await ask(`msg inspect ${ids[0]}`)).error, /acknowledged/);
