@@ -1,7 +1,8 @@
 // Tests a node whose memory limit is too low for the resident messages. It must report how much memory it needs, exit
-// without an abort, and start with that amount.
+// without an abort, and start with that amount. Also tests that a backup needs little memory.
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Cluster, printed, program, root, until } from "./lib.mjs";
@@ -35,6 +36,27 @@ test("a node without the memory to replay its log says how much it needs", async
   cluster.run("kill", "1");
   startTwice(cluster, 1, "replay");
   assert.equal(cluster.ctl(1, "queue", "show", "demo").messages, COUNT);
+});
+
+test("a backup needs less memory than one segment", async (t) => {
+  const SEGMENT_KIB = 16 << 10;
+  const cluster = await Cluster.up({ nodes: 1, set: { "resident-bytes": 1000000 } });
+  t.after(() => cluster.down());
+  publish(cluster, 1);
+  await until(() => cluster.ctl(1, "queue", "show", "demo").resident_bytes < 2000000);
+  // The first backup takes a snapshot. A restart then discards the free memory that the backup could reuse unnoticed.
+  cluster.ctl(1, "backup", join(cluster.dir, "first"), "--yes");
+  cluster.run("stop", "1");
+  cluster.run("start", "1");
+  await cluster.waitLeader();
+  const pid = Number(readFileSync(join(cluster.dir, "node1", "pid"), "utf8"));
+  const peakKiB = () => Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]);
+  writeFileSync(`/proc/${pid}/clear_refs`, "5"); // Resets the peak.
+  const before = peakKiB();
+  cluster.ctl(1, "backup", join(cluster.dir, "second"), "--yes");
+  const growth = peakKiB() - before;
+  t.diagnostic(`the backup took ${growth} KiB`);
+  assert.ok(growth < SEGMENT_KIB * 3 / 4, `${growth} KiB`);
 });
 
 async function snapshotCases(t) {

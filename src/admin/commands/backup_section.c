@@ -4,7 +4,7 @@
 #include "backup/segment_format.h"
 #include "base/crc32c.h"
 
-#include <string.h>
+#define CHUNK_BYTES (512u << 10)
 
 struct listed_segment *
 backup_section_segments(const struct backup_section *section, size_t *ret_count)
@@ -36,12 +36,20 @@ backup_section_fill(struct backup_section *section, struct bytes *out)
     section->is_damaged = false;
     if (section->at == count)
         return;
-    const struct listed_segment *s = &segments[section->at++];
-    uint8_t *header = bytes_extend(out, BACKUP_SEGMENT_HEADER_BYTES + s->size_bytes);
-    uint8_t *data = header + BACKUP_SEGMENT_HEADER_BYTES;
-    backup_segment_header_put(header, s);
-    if (section->files.read(section->files.ctx, s->name, 0, s->size_bytes, data) !=
-        ST_OK)
-        memset(data, 0, s->size_bytes);
-    section->is_damaged = crc32c(0, data, s->size_bytes) != s->crc;
+    const struct listed_segment *s = &segments[section->at];
+    if (section->offset == 0)
+        backup_segment_header_put(bytes_extend(out, BACKUP_SEGMENT_HEADER_BYTES), s);
+    uint32_t left = s->size_bytes - section->offset;
+    uint32_t size = left < CHUNK_BYTES ? left : CHUNK_BYTES;
+    uint8_t *data = bytes_extend(out, size);
+    bool is_read = section->files.read(section->files.ctx, s->name, section->offset,
+                                       size, data) == ST_OK;
+    if (is_read)
+        section->crc = crc32c(section->crc, data, size);
+    section->offset += size;
+    if (is_read && size < left)
+        return;
+    section->is_damaged = !is_read || section->crc != s->crc;
+    section->offset = section->crc = 0;
+    section->at++;
 }

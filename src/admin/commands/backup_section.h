@@ -1,5 +1,5 @@
 /* Streams a segment section of a backup (backup/segment_format.h) from this node's files.
- * Each chunk contains one segment, which bounds the memory that a backup uses. */
+ * Each chunk contains at most 512 KiB of one segment, which bounds the memory that a backup uses. */
 #ifndef HF_ADMIN_COMMANDS_BACKUP_SECTION_H
 #define HF_ADMIN_COMMANDS_BACKUP_SECTION_H
 
@@ -10,9 +10,12 @@ struct backup_section {
     struct store_files files;
     /* An array of struct listed_segment, sorted by name. The section's owner frees it. */
     struct bytes segments;
-    size_t at; /* The number of segments that were appended. */
+    size_t
+        at; /* The number of segments that were appended completely or are damaged. */
+    uint32_t offset; /* The bytes of the next segment that were appended. */
+    uint32_t crc;    /* The checksum of those bytes. */
     bool has_header;
-    /* True if the file of the last appended segment is missing or corrupt. */
+    /* True if the file of segment `at - 1` is missing or corrupt. */
     bool is_damaged;
 };
 
@@ -23,9 +26,9 @@ struct listed_segment *backup_section_segments(const struct backup_section *sect
 /* Returns the size of the encoded section in bytes. */
 uint64_t backup_section_bytes(const struct backup_section *section);
 
-/* Appends the next segment to `out`, preceded by the section's header in the first call.
- * Appends nothing once the section is complete. If the file cannot be read, appends zeros in
- * its place. Blocks, so call it on a pool thread. */
+/* Appends the next chunk to `out`, preceded by the section's header in the first call.
+ * Appends nothing once the section is complete. If the call sets is_damaged, the caller must
+ * discard the chunk and abort the stream. Blocks, so call it on a pool thread. */
 void backup_section_fill(struct backup_section *section, struct bytes *out);
 
 #endif
