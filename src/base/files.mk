@@ -22,7 +22,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/mailbox.c src/base/mailbox.h \
 	src/base/map.c src/base/map.h \
 	src/base/mask.c src/base/mask.h \
-	src/base/mem.c src/base/mem.h \
+	src/base/mem.c src/base/mem.h src/base/mem_retention.h \
 	src/base/minmax.h \
 	src/base/nearest.c src/base/nearest.h \
 	src/base/now.c src/base/now.h \

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 
 #include "base/log.h"
+#include "base/mem_retention.h"
 
 #include <malloc.h>
 #include <stdbool.h>
@@ -28,6 +29,8 @@
 #define KEEP_BYTES         (64 << 20)
 /* Larger allocations use mmap. This is glibc's maximum threshold. */
 #define OWN_MAP_BYTES      (32 << 20)
+
+static int keep_bytes = KEEP_BYTES; /* Lowered by mem_limit_retention(). */
 
 /* The heap's end at the last mem_load_step(), or 0 if no load is in progress. Main
  * thread only. */
@@ -164,6 +167,13 @@ mem_limit_pools(int count)
 }
 
 void
+mem_limit_retention(uint64_t max_bytes)
+{
+    keep_bytes = max_bytes < KEEP_BYTES ? (int)max_bytes : KEEP_BYTES;
+    (void)mallopt(M_TRIM_THRESHOLD, keep_bytes);
+}
+
+void
 mem_trim(void)
 {
     (void)malloc_trim(0);
@@ -204,7 +214,7 @@ void
 mem_load_begin(void)
 {
     (void)mallopt(M_MMAP_THRESHOLD, OWN_MAP_BYTES);
-    (void)mallopt(M_TRIM_THRESHOLD, KEEP_BYTES);
+    (void)mallopt(M_TRIM_THRESHOLD, keep_bytes);
     (void)mallopt(M_TOP_PAD, has_limit(RLIMIT_AS) || has_limit(RLIMIT_DATA)
                                  ? LIMITED_STEP_BYTES
                                  : LOAD_STEP_BYTES);

@@ -11,6 +11,7 @@
 #include "node/parts.h"
 
 #include "base/mem.h"
+#include "base/mem_retention.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -24,6 +25,9 @@
 /* Below this memory limit, all threads share POOLS_LIMITED allocator arenas. */
 #define POOLS_FROM_BYTES  ((uint64_t)4 << 30)
 #define POOLS_LIMITED     3
+/* An arena may retain the memory limit divided by this number as free memory. POOLS_LIMITED
+ * arenas then retain less than the eighth that the node must free to end memory pressure. */
+#define RETENTION_DIVISOR 32
 /* The amount of data that the node loads between two checks of its memory. */
 #define LOAD_CHECK_BYTES  (256u << 10)
 
@@ -34,6 +38,7 @@ node_init_memory(struct node *n)
     memory_budget_compute("/proc/self", node_network_threads(n), &n->memory);
     if (m->limit_bytes < POOLS_FROM_BYTES)
         mem_limit_pools(POOLS_LIMITED);
+    mem_limit_retention(m->limit_bytes / RETENTION_DIVISOR);
     log_event(LOG_INFO, "memory.limit",
               "limit_bytes=%" PRIu64 " limited_by=%s messages_bytes=%" PRIu64
               " pending_output_bytes=%" PRIu64 " pending_request_bytes=%" PRIu64

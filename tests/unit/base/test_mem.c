@@ -2,9 +2,12 @@
  * conditions. */
 #include "base/mem.h"
 
+#include "base/mem_retention.h"
 #include "suites.h"
 #include "tests/unit/quiet.h"
 
+#include <malloc.h>
+#include <pthread.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -168,6 +171,28 @@ START_TEST(loading_leaves_a_limited_address_space_for_other_mappings)
                      MAP_FAILED);
 }
 END_TEST
+
+static void *
+allocate_and_free_cb(void *ctx)
+{
+    mem_free(mem_alloc(16 << 20));
+    return ctx;
+}
+
+/* Without the limit, the memory stays in the thread's arena even after mem_trim(). */
+START_TEST(another_thread_retains_no_more_free_memory_than_the_limit)
+{
+    pthread_t thread;
+    mem_limit_retention(1 << 20);
+    mem_load_begin();
+    mem_load_end();
+    mem_trim();
+    size_t before = mallinfo2().arena;
+    ck_assert_int_eq(pthread_create(&thread, NULL, allocate_and_free_cb, NULL), 0);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    ck_assert_uint_le(mallinfo2().arena, before + (1 << 20));
+}
+END_TEST
 #endif
 
 Suite *
@@ -182,6 +207,7 @@ suite_mem(void)
 #ifndef HAS_SANITIZER
     TCase *limits = tcase_create("mem limits");
     tcase_add_test_raise_signal(limits, out_of_memory_aborts, SIGABRT);
+    tcase_add_test(limits, another_thread_retains_no_more_free_memory_than_the_limit);
     tcase_add_test(limits, overflowing_size_returns_null);
     tcase_add_loop_test(limits, loading_uses_smaller_heap_steps_under_a_data_limit, 0,
                         6);
