@@ -534,10 +534,14 @@ add_unread(struct import *x, const struct import_frame *frame)
         task->import.skipped_from = frame->sequence;
         task->import.missed = frame->missed;
     }
-    if (task->import.skipped_from == 0)
-        return add_message(x, frame);
-    task->total--;
-    return 0;
+    if (task->import.skipped_from != 0) {
+        task->total--;
+        return 0;
+    }
+    unsigned code = add_message(x, frame);
+    x->progress->needs_topic =
+        topic == NULL && (code == FAILURE_NO_MEMORY || code == FAILURE_MEMORY_SHARE);
+    return code;
 }
 
 /* The next message of an imported subscription, and the number of earlier ones that it has lost. */

@@ -165,7 +165,7 @@ record_subscription_is_valid(enum record_type type,
         (position->is_suspended && !position->is_paused) ||
         !is_cursor(position->cursor))
         return false;
-    if (position->rewind.has_ended && !position->is_paused)
+    if (position->rewind.has_ended && (!position->is_paused || position->is_suspended))
         return false;
     return type == RECORD_SUBSCRIPTION_SEEK ||
            (fields->slot < LIMIT_SUBSCRIPTIONS &&

@@ -38,6 +38,11 @@ reply(struct command *command, unsigned code, struct import_progress *p)
             &w, "waits_for",
             "A topic to which the queue subscribes is still being restored. "
             "Finish or cancel that restore (see 'task list').");
+    else if (p->needs_topic)
+        json_put_string(
+            &w, "waits_for",
+            "There is no memory for the messages that the queue has yet to read from a "
+            "missing topic. Restore the topic first (see 'topic restore').");
     else if (p->waits_for != 0)
         json_put_string(&w, "waits_for", failure_text(p->waits_for));
     json_object_end(&w);

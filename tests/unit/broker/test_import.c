@@ -544,6 +544,28 @@ START_TEST(an_imported_subscription_without_its_key_is_suspended)
 }
 END_TEST
 
+/* A suspension clears has_ended, so only a crafted stream has both. */
+START_TEST(a_suspended_subscription_whose_rewind_has_ended_is_rejected)
+{
+    struct import_frame frame = {
+        .type = IMPORT_BINDING,
+        .name = slice_from_text(TOPIC),
+        .sequence = 1,
+        .binding = {.queue = slice_from_text("demo"),
+                    .id.b[UUID_SIZE - 1] = 1,
+                    .position = {.is_paused = true,
+                                 .is_suspended = true,
+                                 .is_behind = true,
+                                 .rewind = {.is_set = true, .has_ended = _i == 1}}},
+        .topic = {PAST_MS, PAST_MS, 1, PAST_MS, 0},
+    };
+    begin(&queue, 0);
+    import_frame_put(&queue.frames, &frame);
+    ck_assert_uint_eq(send_frames(&queue), _i == 1 ? FAILURE_IMPORT_DATA : 0);
+    world_commit(w);
+}
+END_TEST
+
 /* A gap in the sequence numbers makes each message start a segment. */
 START_TEST(an_archive_with_too_many_small_segments_is_rejected)
 {
@@ -745,6 +767,23 @@ START_TEST(unread_messages_that_expire_before_the_binding_arrives_are_not_skippe
 }
 END_TEST
 
+START_TEST(a_lag_that_does_not_fit_in_memory_asks_for_its_topic)
+{
+    struct import_frame frame = {.type = IMPORT_UNREAD,
+                                 .name = slice_from_text(TOPIC),
+                                 .sequence = 1,
+                                 .topic = {PAST_MS, PAST_MS, 2, PAST_MS, 0}};
+    begin(&queue, 1);
+    put_message_in(frame, (struct message){.id = id_of(1)});
+    broker_set_memory(w->b, false);
+    ck_assert_uint_eq(send_frames(&queue), 0);
+    ck_assert(queue.progress.needs_topic);
+    broker_set_memory(w->b, true);
+    flush(&queue);
+    ck_assert(!queue.progress.needs_topic);
+}
+END_TEST
+
 Suite *
 suite_import(void)
 {
@@ -753,6 +792,7 @@ suite_import(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_set_timeout(tc, 60);
     tcase_add_test(tc, a_delivery_count_that_could_overflow_is_rejected);
+    tcase_add_test(tc, a_lag_that_does_not_fit_in_memory_asks_for_its_topic);
     tcase_add_test(tc, an_imported_lease_number_can_wrap_around);
     tcase_add_test(tc, dead_letters_with_one_id_from_two_missing_queues_both_return);
     tcase_add_test(tc, many_messages_with_one_id_do_not_get_consecutive_ids);
@@ -769,6 +809,8 @@ suite_import(void)
     tcase_add_loop_test(tc, an_imported_rewind_keeps_the_lag, 0, 2);
     tcase_add_loop_test(tc, an_export_restarts_the_retention_of_what_a_rewind_repeats,
                         1, 3);
+    tcase_add_loop_test(tc, a_suspended_subscription_whose_rewind_has_ended_is_rejected,
+                        0, 2);
     tcase_add_loop_test(tc, an_imported_subscription_without_its_key_is_suspended, 0,
                         3);
     tcase_add_test(tc, an_archive_with_too_many_small_segments_is_rejected);
