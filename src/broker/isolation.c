@@ -14,9 +14,11 @@
 #define PERIOD_MAX_MS     (UINT64_C(34) * 3600 * 1000)
 #define PERIOD_RAISES_MAX 8
 #define ROUND_WINDOWS     4
-/* From this attempt on, a crash loop raises the period without evidence, at most LOOP_RAISES_MAX times. */
+/* From this attempt on, a crash loop raises the period without evidence. After LOOP_FAST_RAISES
+ * raises, each further one takes LOOP_STEP attempts, unless an ack timeout bounds the wait. */
 #define LOOP_ATTEMPTS     10
-#define LOOP_RAISES_MAX   2
+#define LOOP_FAST_RAISES  2
+#define LOOP_STEP         5
 /* The search for the least busy consumer examines at most this many ready consumers. */
 #define CANDIDATES_MAX    64
 
@@ -70,9 +72,10 @@ needs_longer_period(const struct broker *b, const struct message *m, uint8_t kin
         consumer->settled_ms > m->delivered_ms + limit_ms)
         return true;
     /* Slow jobs before one that crashes at once look exactly like a batch. */
-    return attempt_of(m) >= LOOP_ATTEMPTS &&
-           (m->delivery.shared_losses < SUSPECT_LOSSES + LOOP_RAISES_MAX ||
-            m->queue->settings[SETTING_ACK_TIMEOUT_SECS] > 0);
+    uint64_t raises = excess_u64(m->delivery.shared_losses, SUSPECT_LOSSES);
+    if (raises < LOOP_FAST_RAISES || m->queue->settings[SETTING_ACK_TIMEOUT_SECS] > 0)
+        return attempt_of(m) >= LOOP_ATTEMPTS;
+    return attempt_of(m) >= LOOP_ATTEMPTS + LOOP_STEP * raises;
 }
 
 uint64_t

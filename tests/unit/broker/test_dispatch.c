@@ -346,7 +346,8 @@ START_TEST(a_worker_that_collects_a_batch_waits_briefly_after_each_crash)
 }
 END_TEST
 
-/* The cases are a base worker, a library worker, and a base worker with an ack timeout. */
+/* The cases are a base worker, a library worker, and a base worker with slower jobs, with and without
+ * an ack timeout. */
 START_TEST(a_job_that_crashes_at_once_is_found_behind_slow_jobs)
 {
     set_setting(&w, SETTING_MAX_DELIVERIES, 3);
@@ -354,7 +355,7 @@ START_TEST(a_job_that_crashes_at_once_is_found_behind_slow_jobs)
     publish(_i == 0 ? SLOW : SLOWER, 3);
     publish(CRASH, 1);
     start_workers(1, 10, _i == 1);
-    finish(1500);
+    finish(_i == 3 ? 3000 : 1500);
     expect_dead(CRASH, 1);
     ck_assert_uint_eq(acks, 3);
 }
@@ -589,7 +590,7 @@ suite_dispatch(void)
     tcase_add_test(tc, round_robin_applies_until_it_is_turned_off);
     tcase_add_test(tc, a_paused_queue_accepts_publishes_and_acks_but_delivers_nothing);
     tcase_add_test(tc, a_worker_that_collects_a_batch_waits_briefly_after_each_crash);
-    tcase_add_loop_test(tc, a_job_that_crashes_at_once_is_found_behind_slow_jobs, 0, 3);
+    tcase_add_loop_test(tc, a_job_that_crashes_at_once_is_found_behind_slow_jobs, 0, 4);
     suite_add_tcase(suite, tc);
     return suite;
 }

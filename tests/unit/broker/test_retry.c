@@ -418,24 +418,28 @@ static unsigned
 collect(unsigned count)
 {
     unsigned secs = 0;
-    for (; world_queue(&w)->counts.in_flight < count && secs < 100; secs++) {
+    for (; world_queue(&w)->counts.in_flight < count && secs < 1000; secs++) {
         world_tick(&w, 1000);
         commit();
     }
     return secs;
 }
 
-START_TEST(repeated_crashes_delay_a_transacted_consumer_for_a_bounded_time)
+START_TEST(only_a_long_crash_loop_delays_a_transacted_consumer_for_long)
 {
     struct uuid ids[5];
     set_setting(&w, SETTING_MAX_DELIVERIES, _i == 0 ? 0 : 5);
     for (int i = 0; i < 5; i++)
         ids[i] = send_text(&w, "job", 0);
-    for (int crashes = 0; crashes <= 20; crashes++) {
+    for (int crashes = 0; crashes <= 25; crashes++) {
         if (crashes > 0)
             crash();
         attach(_i == 2 ? 0 : LINK_STANDARD_OUTCOMES);
-        ck_assert_uint_le(collect(5), crashes < 10 ? 2 : 32);
+        unsigned secs = collect(5);
+        if (crashes < 20)
+            ck_assert_uint_le(secs, crashes < 10 ? 2 : 32);
+        else /* The wait must outgrow slow jobs, which look like a batch. */
+            ck_assert_uint_eq(secs, crashes < 25 ? 128 : 512);
     }
     struct transaction *t = transaction_new();
     for (int i = 0; i < 5; i++) {
@@ -489,7 +493,7 @@ suite_retry(void)
     tcase_add_test(tc, a_reinstated_lease_counts_as_one_delivery);
     tcase_add_loop_test(tc, a_full_target_uses_up_no_attempts, 0, 2);
     tcase_add_loop_test(
-        tc, repeated_crashes_delay_a_transacted_consumer_for_a_bounded_time, 0, 3);
+        tc, only_a_long_crash_loop_delays_a_transacted_consumer_for_long, 0, 3);
     suite_add_tcase(suite, tc);
     return suite;
 }
