@@ -22,6 +22,7 @@
 #include "broker/outbox.h"
 #include "broker/retry.h"
 #include "broker/session.h"
+#include "broker/subscriber.h"
 #include "broker/task.h"
 #include "broker/topics.h"
 #include "queue/format_version.h"
@@ -254,8 +255,11 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
         return st;
     if (queue_of_dlq(b->state, q) != NULL)
         return ST_CONFLICT;
-    if (q->topic != NULL)
+    if (q->topic != NULL) {
+        for (uint32_t i = 0; i < q->topic->subscription_count; i++)
+            subscriber_pause_if_denied(b, q->topic->subscriptions[i]);
         topic_stop_backfills(b, q);
+    }
     struct queue *dlq = dead_letters_queue(b->state, q);
     batch_pin(b);
     task_runners_cancel(

@@ -240,17 +240,35 @@ subscriber_look_up(const struct broker *b, struct login_fields *login)
     return 0;
 }
 
+/* Returns the number of a durable subscriber's access key, or KEY_NONE for any other queue. */
+static uint32_t
+key_of(const struct queue *q)
+{
+    struct slice name = slice_from_text(q->name);
+    if (!name_is_durable(name) || name.size < UUID_TEXT_SIZE)
+        return KEY_NONE;
+    /* The key's number is the first group of digits in the UUID at the end of the name. */
+    return (uint32_t)strtoul(q->name + name.size - UUID_TEXT_SIZE, NULL, 16);
+}
+
+void
+subscriber_pause_if_denied(struct broker *b, const struct subscription *sub)
+{
+    uint32_t number = sub->queue == NULL ? KEY_NONE : key_of(sub->queue);
+    const struct stored_access *key =
+        number < KEY_FIRST ? NULL : access_find_number(b->state, number);
+    if (key != NULL &&
+        !authz_key_allows(b, key->fields.id, sub->topic->name, ACCESS_CONSUME))
+        broker_pause_queue(b, sub->queue, true);
+}
+
 bool
 subscriber_unbind_orphan(struct broker *b, const struct queue *q)
 {
-    struct slice name = slice_from_text(q->name);
-    if (!name_is_durable(name) || name.size < UUID_TEXT_SIZE ||
-        q->subscription_count == 0)
+    uint32_t key = key_of(q);
+    if (q->subscription_count == 0 || key < KEY_FIRST ||
+        access_find_number(b->state, key) != NULL)
         return false;
-    /* The key's number is the first group of digits in the UUID at the end of the name. */
-    uint32_t key = (uint32_t)strtoul(q->name + name.size - UUID_TEXT_SIZE, NULL, 16);
-    if (key < KEY_FIRST || access_find_number(b->state, key) != NULL)
-        return false;
-    broker_unbind(b, subscription_first_of(b->state, name));
+    broker_unbind(b, subscription_first_of(b->state, slice_from_text(q->name)));
     return true;
 }

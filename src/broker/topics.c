@@ -13,6 +13,7 @@
 #include "broker/quota.h"
 #include "broker/retry.h"
 #include "broker/rewind.h"
+#include "broker/subscriber.h"
 #include "broker/task.h"
 #include "queue/record_check.h"
 
@@ -334,6 +335,7 @@ broker_unbind(struct broker *b, const struct subscription *sub)
     record.type = RECORD_SUBSCRIPTION_DELETE;
     record.queue = sub->topic->number;
     record.subscription = (struct subscription_fields){.queue = sub->fields.queue};
+    subscriber_pause_if_denied(b, sub);
     batch_pin(b);
     catch_up_drop(b, sub);
     task_runners_cancel_replays(b, sub);

@@ -330,6 +330,27 @@ test("a durable subscriber keeps its messages if it reconnects after its topic w
   }
 });
 
+test("the end of a subscription does not release its messages to a key that has lost the topic", async () => {
+  for (const how of ["delete", "unbind"]) {
+    const name = `secret-${how}`;
+    const key = newKey(name, "secret*:publish,consume");
+    await detach(await durable(await open({ key, container_id: name }), name, name));
+    ctl("key", "set", name, "--allow", "news*:publish,consume");
+    await publish(await open(), topic(name), "secret");
+    const queue = queueNames().find((q) => q.includes(`.${name}.`));
+    if (how === "delete") ctl("topic", "delete", name, "--yes");
+    else ctl("subscription", "unbind", queue, "--topic", name, "--yes");
+    const connection = await open({ key, container_id: name });
+    for (const attach of [() => lookUp(connection, name), () => durable(connection, "news-other", name)]) {
+      const link = await attach();
+      assert.deepEqual(await drained(link), []);
+      await detach(link);
+    }
+    ctl("queue", "resume", queue);
+    assert.deepEqual(await drained(await durable(connection, "news-other", name)), ["secret"]);
+  }
+});
+
 test("a lost overflow fails a default backup, but a lost archive that nobody needs does not", async () => {
   const connection = await open({ key: alice, container_id: "lost" });
   const backup = () => ctl("backup", `${cluster.dir}/lost.backup`, "--yes");
