@@ -185,6 +185,20 @@ create(struct broker *b,
     return code;
 }
 
+/* A restored queue waits for its own subscription, which has its position and names the topic on
+ * which its client needs a permission. Returns 0, or an error code while q waits. */
+static unsigned
+check_restored(const struct queue *q)
+{
+    const struct queue_task *import = import_task_of(q);
+    if (import != NULL && import->state == TASK_RUNNING)
+        return FAILURE_MOVING;
+    if (import != NULL && import->import.bookmark_count > 0 &&
+        q->subscription_count == 0)
+        return FAILURE_NO_TOPIC;
+    return 0;
+}
+
 unsigned
 subscriber_prepare(struct broker *b, struct request *login)
 {
@@ -203,13 +217,9 @@ subscriber_prepare(struct broker *b, struct request *login)
     const struct queue *q = state_queue_by_name(b->state, name);
     if (q == NULL || temporary_has_ended(b, leader_queue_of(q)))
         return create(b, login->login, &options, false);
-    /* A restored queue waits for its own subscription, which has its position. */
-    const struct queue_task *import = import_task_of(q);
-    if (import != NULL && import->state == TASK_RUNNING)
-        return FAILURE_MOVING;
-    if (import != NULL && import->import.bookmark_count > 0 &&
-        q->subscription_count == 0)
-        return FAILURE_NO_TOPIC;
+    code = check_restored(q);
+    if (code != 0)
+        return code;
     if (!node->is_shared)
         take_over(b, leader_queue_of(q), &login->rpc);
     /* The old topic and filter are unknown, so nothing shows that the client has changed them. */
@@ -228,8 +238,12 @@ unsigned
 subscriber_look_up(const struct broker *b, struct login_fields *login)
 {
     struct slice name = slice_of(login->link.name, login->link.name_size);
-    if (!name_is_durable(name) || state_queue_by_name(b->state, name) == NULL)
+    const struct queue *q = state_queue_by_name(b->state, name);
+    if (!name_is_durable(name) || q == NULL)
         return FAILURE_NO_SUBSCRIPTION;
+    unsigned code = check_restored(q);
+    if (code != 0)
+        return code;
     const struct subscription *sub = subscription_first_of(b->state, name);
     /* If the topic was deleted, reply with the queue's name instead of an error, so
      * that the client can still unsubscribe. */

@@ -31,7 +31,7 @@ struct subscription;
  * attach. */
 unsigned subscriber_prepare(struct broker *b, struct request *login) MUST_USE;
 /* Stores the topic of the durable subscriber that a NODE_LOOK_UP login names in node.address.
- * Returns 0, or FAILURE_NO_SUBSCRIPTION if there is no such subscriber. */
+ * Returns 0 or an error code, which is FAILURE_NO_SUBSCRIPTION if there is no such subscriber. */
 unsigned subscriber_look_up(const struct broker *b,
                             struct login_fields *login) MUST_USE;
 /* Pauses the queue of a durable subscriber whose access key may not consume from the topic. Call it

@@ -351,6 +351,20 @@ test("the end of a subscription does not release its messages to a key that has 
   }
 });
 
+test("a link without a source cannot read a restored subscriber whose topic is missing", async () => {
+  const name = "news-missing";
+  const file = `${cluster.dir}/missing.backup`;
+  const connection = await open({ key: alice, container_id: name });
+  await detach(await durable(connection, name, name));
+  await publish(connection, topic(name), "1");
+  const queue = queueNames().find((q) => q.includes(`.${name}.`));
+  ctl("backup", file, "--yes");
+  ctl("queue", "delete", queue, "--yes");
+  ctl("topic", "delete", name, "--yes");
+  ctl("queue", "restore", queue, file);
+  await assert.rejects(lookUp(connection, name), /not-found/);
+});
+
 test("a lost overflow fails a default backup, but a lost archive that nobody needs does not", async () => {
   const connection = await open({ key: alice, container_id: "lost" });
   const backup = () => ctl("backup", `${cluster.dir}/lost.backup`, "--yes");
