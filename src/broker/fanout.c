@@ -259,7 +259,8 @@ fanout_check(const struct broker *b,
 /* A subscription that is behind counts only if it has no filter, because its filter is evaluated later.
  *
  * A JMS subscriber needs only the consume permission, so its retention must not keep a message from
- * other queues. */
+ * other queues. The retention of a suspended subscription never counts, because its grantor has lost
+ * the permission. */
 uint64_t
 fanout_retention_secs(const struct broker *b, const struct leader_queue *lq)
 {
@@ -276,7 +277,7 @@ fanout_retention_secs(const struct broker *b, const struct leader_queue *lq)
         if (q == NULL)
             continue;
         uint64_t secs = q->settings[SETTING_RETENTION_SECS];
-        if (secs == 0 || !is_receiver)
+        if (secs == 0 || !is_receiver || sub->fields.position.is_suspended)
             secs = UINT64_MAX;
         longest_secs = max_u64(longest_secs, secs);
         if (!name_is_subscriber(sub->fields.queue))

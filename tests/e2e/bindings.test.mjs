@@ -266,6 +266,26 @@ test("a pause outlasts the return of a permission, and a restore does not revive
   assert.equal((await run("subscription show kept")).state, "suspended");
 });
 
+test("the retention of a suspended subscription does not limit the delay of a publish", async () => {
+  await run("topic create brief-news");
+  await run("queue create brief retention-secs=1");
+  assert.equal(await codeOf(await withKey("briefer", "brief*:manage"), { cmd: "subscription bind", name: "brief", topic: "brief-news" }), 0);
+  const publisher = await t.client("brief-news", "publisher");
+  assert.equal(await codeOf(publisher, { body: "x", delay: 5 }), 221);
+  await run("key delete briefer");
+  assert.equal(await codeOf(publisher, { body: "x", delay: 5 }), 0);
+});
+
+test("msg add applies and checks the delay-secs of the queue", async () => {
+  await run("queue create tardy retention-secs=600 delay-secs=900");
+  await t.refused(7, /code 221.*900 s/, "msg add x --queue tardy");
+  await t.json("msg add x --queue tardy --delay 0");
+  await run("queue set tardy delay-secs=500");
+  await t.json("msg add x --queue tardy");
+  const { messages, delayed } = await run("queue show tardy");
+  assert.deepEqual([messages, delayed], [2, 1]);
+});
+
 test("a restored topic without an archive keeps the messages of a suspended binding", async () => {
   await run("topic create held-news archive-max-bytes=0");
   await run("queue create held");
