@@ -29,6 +29,24 @@ dead_letters_are_foreign(const struct state *s, const struct queue *q)
            queue_is_dead_target(s, q);
 }
 
+bool
+dead_letters_put_orphan_hint(const struct state *s,
+                             const struct queue *q,
+                             const char *prefix,
+                             struct bytes *out)
+{
+    const struct queue *dlq = dead_letters_shared_queue(s, q);
+    if (dlq == NULL || dlq->counts.messages == dlq->counts.dead)
+        return false;
+    bytes_printf(
+        out,
+        "%sthe dead-letter queue '%s' holds other messages. The dlq commands "
+        "skip dead letters of a deleted queue, even after its restore. To move "
+        "the messages of all sources here, use 'msg move --queue %s --to %s'",
+        prefix, dlq->name, dlq->name, q->name);
+    return true;
+}
+
 uint64_t
 dead_letters_count(const struct state *s, const struct queue *q)
 {

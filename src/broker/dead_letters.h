@@ -25,6 +25,14 @@ bool dead_letters_include(const struct queue *q, const struct message *m);
  * letters of its own. A dlq command on q would then find nothing, which is misleading. */
 bool dead_letters_are_foreign(const struct state *s, const struct queue *q);
 
+/* If the shared dead-letter queue of q has messages, appends `prefix` and a hint on how to recover
+ * those of a deleted source, and returns true. A dead letter identifies its source by number, so it
+ * does not belong to a restored or new queue of the same name. */
+bool dead_letters_put_orphan_hint(const struct state *s,
+                                  const struct queue *q,
+                                  const char *prefix,
+                                  struct bytes *out);
+
 /* Returns the number of dead letters of q, including those in its NAME.dlq. */
 uint64_t dead_letters_count(const struct state *s, const struct queue *q);
 /* Returns the dead letter with this id if it is in memory, and otherwise NULL. If q is

@@ -328,6 +328,9 @@ broker_import_begin(struct broker *b,
     for (int i = header.count - 1; i >= 0; i--)
         begin_queue(&x, &header, i, fingerprint);
     batch_unpin(b);
+    if (move == NULL &&
+        dead_letters_put_orphan_hint(b->state, x.queues[0], "", &ret_progress->notes))
+        bytes_put_u8(&ret_progress->notes, '\n');
     const struct tenant *owner = x.queues[0]->tenant;
     if (owner->queue == 0 && owner->key == NULL && owner != b->state->anonymous)
         bytes_printf(&ret_progress->notes,

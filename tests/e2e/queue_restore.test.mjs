@@ -124,6 +124,22 @@ test("a queue and its dead-letter queue are linked again by name", async () => {
   assert.deepEqual(bodies(await t.consume("work", 3)), ["0", "1", "2"]);
 });
 
+test("the commands explain how to recover the dead letters from before a queue was deleted", async () => {
+  await t.json("queue create left");
+  await t.json("queue create reborn dead-letter-queue=left");
+  await t.publish("reborn", numbered(3));
+  await t.consume("reborn", 3, { ack: 0 });
+  const file = await backup();
+  await t.json("queue delete reborn --yes");
+  for (const line of [`queue restore reborn ${file}`, "dlq groups --queue reborn", "dlq redrive --all --queue reborn", "msg move --queue left"]) {
+    const { out, err } = await t.ctl(line);
+    assert.match(out + err, /deleted.*'msg move --queue left --to /, line);
+  }
+  await t.json("msg move --queue left --to reborn");
+  assert.deepEqual(bodies(await t.consume("reborn", 3)), ["0", "1", "2"]);
+  assert.equal((await t.ctl("dlq groups --queue reborn")).out, "there are no dead letters\n");
+});
+
 test("a topic returns with its archive and bindings, and a subscription catches up from that archive", async () => {
   const topic = await t.pair("cms");
   await t.json(`subscription create gone --topic ${topic}`);

@@ -224,6 +224,9 @@ reply_groups(struct command *command, const struct queue *q, bool is_complete)
     reasons_put(&w, reasons, GROUPS_LISTED);
     json_object_end(&w);
     print_groups(&command->text, q, reasons);
+    if (reasons->total == 0)
+        dead_letters_put_orphan_hint(replica_state(command->node->replica), q, "; ",
+                                     &command->text);
     command->then_cb = NULL;
     command_reply_query(command);
 }

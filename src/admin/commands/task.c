@@ -7,6 +7,7 @@
 #include "admin/authz.h"
 #include "admin/commands/table.h"
 #include "base/plural.h"
+#include "broker/dead_letters.h"
 
 #include <string.h>
 
@@ -142,12 +143,32 @@ command_put_task(struct command *command,
         bytes_printf(text, ". %s", failure_text(task->failure));
 }
 
+/* Explains how to move the dead letters of a deleted queue if the task may have skipped some. */
+static void
+put_orphan_hint(struct command *command,
+                const struct queue *q,
+                const struct queue_task *task)
+{
+    const struct state *s = replica_state(command->node->replica);
+    const struct queue *dlq = dead_letters_shared_queue(s, q);
+    if (task->failure == FAILURE_NO_SOURCE_QUEUE)
+        bytes_printf(&command->text,
+                     " A restored queue counts as a new one. Move them with 'msg move "
+                     "--queue %s --to QUEUE'.",
+                     q->name);
+    else if (task->kind == TASK_REDRIVE && task->state == TASK_FINISHED &&
+             task->moved == 0 && task->remaining[REMAINING_IN_FLIGHT] == 0 &&
+             dlq != NULL && caller_has(command, ACCESS_TO_READ, dlq->name))
+        dead_letters_put_orphan_hint(s, q, "; ", &command->text);
+}
+
 static void
 reply(struct command *command, const struct queue *q, const struct queue_task *task)
 {
     struct json_writer w;
     json_write_begin(&w, &command->json);
     command_put_task(command, &w, NULL, q, task);
+    put_orphan_hint(command, q, task);
     command_reply(command);
 }
 
