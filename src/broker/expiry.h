@@ -3,7 +3,7 @@
 #ifndef HF_BROKER_EXPIRY_H
 #define HF_BROKER_EXPIRY_H
 
-#include "queue/model.h"
+#include "queue/requeue.h"
 
 struct broker;
 struct leader_queue;
@@ -27,7 +27,8 @@ void expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m)
 static inline bool
 expiry_is_undeliverable(const struct message *m, uint64_t now_ms)
 {
-    return message_is_expired(m, now_ms) || message_is_exhausted(m);
+    return message_is_expired(m, now_ms) ||
+           (message_is_exhausted(m) && !message_lacks_dead_space(m));
 }
 
 /* Deletes an undeliverable message if it has expired, and otherwise applies the queue's on-exhausted

@@ -43,7 +43,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/record_check.c src/queue/record_check.h \
 	src/queue/record_fields.h \
 	src/queue/record_skip.c src/queue/record_skip.h \
-	src/queue/requeue.c \
+	src/queue/requeue.c src/queue/requeue.h \
 	src/queue/salvage.c src/queue/salvage.h \
 	src/queue/session.c \
 	src/queue/settings.c src/queue/settings.h \

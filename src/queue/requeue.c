@@ -18,7 +18,7 @@
  * Every node derives the outcome from the same queue settings. A log record therefore
  * does not contain the outcome. It contains the messages' new order numbers (their
  * places in the delivery order), which only the leader can determine. */
-#include "queue/state.h"
+#include "queue/requeue.h"
 
 #include "base/limits.h"
 #include "base/mem.h"
@@ -28,9 +28,25 @@
 #include "queue/leased.h"
 #include "queue/move.h"
 #include "queue/snapshot_write.h"
+#include "queue/state.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
+
+bool
+message_lacks_dead_space(const struct message *m)
+{
+    const struct queue *q = m->queue;
+    if (q->settings[SETTING_EXHAUST_ON] != EXHAUST_ON_DELIVERY || q->is_dedicated ||
+        q->settings[SETTING_ON_EXHAUSTED] == POLICY_DISCARD ||
+        m->fields.durability == 0)
+        return false;
+    const struct queue *to =
+        queue_dead_target(CONTAINER_OF(q->accounts, struct state, accounts), q);
+    /* The history can still grow before message_dead_letter() checks the actual cost. */
+    return to != NULL &&
+           queue_is_full_for(to, message_max_cost_bytes(m->body->size, true));
+}
 
 /* Returns true if the delivery that has just failed was the message's last attempt, and the message
  * must leave the queue now. */
@@ -44,7 +60,8 @@ is_exhausted(const struct message *m, const struct requeue *how)
     if (m->state == MESSAGE_LEASED &&
         m->queue->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY)
         return false;
-    if (max_deliveries > 0 && !queue_is_limit_suspended(m->queue))
+    if (max_deliveries > 0 && !queue_is_limit_suspended(m->queue) &&
+        !message_lacks_dead_space(m))
         return message_attempts(m) >= max_deliveries;
     if (how->blame == BLAME_SOLO_LOSS)
         return max_retries > 0 && m->delivery.solo_losses + 1 >= LIMIT_SOLO_LOSSES;
@@ -187,7 +204,8 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     /* With exhaust-on=delivery, a leased message that has reached max-deliveries returns to its old
      * position. The next delivery from the queue then dead-letters it, however long the queue
      * is. */
-    bool is_in_place = counts && m->state == MESSAGE_LEASED && message_is_exhausted(m);
+    bool is_in_place = counts && m->state == MESSAGE_LEASED &&
+                       message_is_exhausted(m) && !message_lacks_dead_space(m);
     if (is_in_place)
         ready_ms = m->ready_ms;
     uint64_t order = is_in_place || keys_keep_order(m->queue) ? m->order : how->order++;

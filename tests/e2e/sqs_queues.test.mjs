@@ -58,6 +58,17 @@ test("an exhausted message is delivered again if the dead-letter queue was delet
   for (const count of ["2", "3"]) assert.equal((await failOne("orphan"))?.Attributes.ApproximateReceiveCount, count);
 });
 
+test("an exhausted message stays visible until its full dead-letter queue has space", async () => {
+  await createPair("crowded", "crowded-dead");
+  cluster.ctl(1, "queue", "set", "crowded-dead", "max-messages=1");
+  for (const QueueUrl of ["crowded", "crowded-dead"]) await ok("SendMessage", { QueueUrl, MessageBody: QueueUrl });
+  for (const count of ["1", "2", "3"]) assert.equal((await failOne("crowded"))?.Attributes.ApproximateReceiveCount, count);
+  assert.equal((await attributes("crowded", "All")).ApproximateNumberOfMessages, "1");
+  await ok("PurgeQueue", { QueueUrl: "crowded-dead" });
+  assert.equal(await failOne("crowded"), undefined);
+  assert.equal((await failOne("crowded-dead")).Body, "crowded");
+});
+
 test("a FIFO dead letter has its message id as its deduplication id", async () => {
   await createPair("jobs.fifo", "jobs-dead.fifo", { FifoQueue: "true" });
   const { MessageId } = await ok("SendMessage", { QueueUrl: "jobs.fifo", MessageBody: "job", MessageGroupId: "g", MessageDeduplicationId: "d" });

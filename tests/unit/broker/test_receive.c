@@ -229,6 +229,29 @@ START_TEST(an_exhausted_message_is_dead_lettered_by_the_next_receive)
 }
 END_TEST
 
+START_TEST(an_exhausted_message_is_delivered_while_the_dead_letter_queue_is_full)
+{
+    struct record_settings_set set = {1, {{SETTING_MAX_MESSAGES, 1}}};
+    uint64_t batch;
+    create_queue(&w, "dead");
+    struct slice name = slice_from_text("dead");
+    ck_assert_int_eq(broker_set_settings(w.b, name, &set, &batch), ST_OK);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE,
+                state_queue_by_name(w.state, name)->number);
+    use_up_deliveries();
+    send_text(&w, "poison", 0);
+    receive(&w); /* This fills the dead-letter queue. */
+    send_text(&w, "fresh", 0);
+    world_tick(&w, LEASE_MS);
+    world_commit(&w);
+    world_fail_over(&w);
+    /* The exhausted message must not starve the newer one. */
+    ck_assert_uint_eq(receive(&w).lease, 1);
+    ck_assert_uint_eq(receive(&w).lease, 2);
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, 0);
+}
+END_TEST
+
 START_TEST(an_exhausted_message_is_not_delivered_to_a_subscriber)
 {
     use_up_deliveries();
@@ -287,6 +310,8 @@ suite_receive(void)
     tcase_add_test(tc, the_history_shows_an_attempt_as_one_lease);
     tcase_add_loop_test(tc, an_exhausted_message_is_dead_lettered_by_the_next_receive,
                         0, 3);
+    tcase_add_test(
+        tc, an_exhausted_message_is_delivered_while_the_dead_letter_queue_is_full);
     tcase_add_test(tc, an_exhausted_message_is_not_delivered_to_a_subscriber);
     tcase_add_test(tc, a_slow_consumer_can_delete_an_exhausted_message);
     tcase_add_test(tc, a_higher_limit_makes_an_exhausted_message_deliverable);
