@@ -50,6 +50,7 @@ publish_text(const struct options *o,
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
     json_put_string(&w, "cmd", cmd);
+    json_put_bool(&w, "extended", true);
     message_put(&w, &m);
     json_object_end(&w);
 }

@@ -122,7 +122,8 @@ read_dead_letter(struct request_parser *p, struct request *r, uint16_t *code)
 static bool
 read_addmsg(struct request_parser *p, struct request *r, uint16_t *code)
 {
-    const struct request_source source = {.role = ROLE_ADMIN, .type = QUEUE_DISTRIBUTE};
+    struct request_source source = {.role = ROLE_ADMIN, .type = QUEUE_DISTRIBUTE};
+    (void)field_bool(json_find(&p->object, "extended"), &source.is_extended);
     return publish_read(p, &source, &r->admin->publish, code);
 }
 

@@ -311,8 +311,7 @@ default_fields(const struct request_source *source)
     bool uses_defaults = source->is_extended && source->type == QUEUE_DISTRIBUTE;
     return (struct publish_fields){.fields = message_fields_default(),
                                    .uses_default_durability = uses_defaults,
-                                   .uses_default_delay =
-                                       uses_defaults || source->role == ROLE_ADMIN};
+                                   .uses_default_delay = uses_defaults};
 }
 
 /* In extended mode, records the decoded size of the message, which the broker compares
