@@ -115,10 +115,11 @@ test("a node that lost its volume waits for all members, and is ready only when 
   assert.match(problemOf(lost), new RegExp(`node-empty.*node ${down} has not answered`));
   start(down);
   await ready(lost);
+  assert.deepEqual(files(lost, "backlog"), files(leader, "backlog"));
+  await until(() => logOf(lost).includes("bootstrap.complete")); // The log can arrive after the probe's reply.
   assert.match(logOf(lost), /bootstrap\.rejoining[^]*snapshot\.restored[^]*backlog\.fetched[^]*bootstrap\.complete/);
   assert.match(logOf(lost), /archive\.fetched[^]*bootstrap\.complete/);
   assert.doesNotMatch(logOf(lost), /bootstrap\.founded/);
-  assert.deepEqual(files(lost, "backlog"), files(leader, "backlog"));
   assert.equal(status(lost).member, "voter");
 });
 
