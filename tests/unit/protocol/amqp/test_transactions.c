@@ -156,7 +156,9 @@ START_TEST(commit_that_the_broker_rejects_changes_nothing)
         1) "); TRANSFER(0 3 " IN(1) ")");
     EXPECT("DISPOSITION(yes 2 3 yes " ACK(1) ")");
     send_frames(COMMIT(1));
-    EXPECT(REFUSED("transaction:rollback") "; " AGAIN("a"));
+    EXPECT(REFUSED("transaction:rollback"));
+    rig_wait(&rig, 1000); /* A message whose target is full returns after a back-off. */
+    EXPECT(AGAIN("a"));
     ck_assert_uint_eq(demo()->counts.messages, 2);
 }
 END_TEST

@@ -35,7 +35,7 @@ format_shape(enum reply_shape shape, const char *context)
 {
     struct request *r = request_with(context);
     r->reply.shape = shape;
-    r->reply.number = 3;
+    r->reply.number = shape == REPLY_ID ? 0 : 3; /* With an id, it marks a duplicate. */
     for (unsigned i = 0; i < STATS_COLUMNS; i++)
         r->reply.live[i] = i * 10;
     return format(r);
