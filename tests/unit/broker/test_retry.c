@@ -127,6 +127,29 @@ START_TEST(max_deliveries_replaces_max_retries)
 }
 END_TEST
 
+START_TEST(a_full_dead_letter_queue_does_not_lower_the_limit_to_max_retries)
+{
+    struct record_settings_set set = {1, {{SETTING_MAX_MESSAGES, 1}}};
+    struct slice name = slice_from_text("dead");
+    uint64_t batch;
+    create_queue(&w, "dead");
+    const struct queue *dead = state_queue_by_name(w.state, name);
+    ck_assert_int_eq(broker_set_settings(w.b, name, &set, &batch), ST_OK);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, dead->number);
+    set_setting(&w, SETTING_MAX_RETRIES, 1);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 2);
+    set_setting(&w, SETTING_EXHAUST_ON, EXHAUST_ON_DELIVERY);
+    struct uuid id = deliver_one();
+    retry_after(&id, 1);
+    nack(&id, OUTCOME_RELEASE);
+    ck_assert_uint_eq(dead->counts.messages, 1);
+    id = send_text(&w, "job", 0);
+    commit();
+    retry_after(&id, 1);
+    retry_after(&id, 2);
+}
+END_TEST
+
 START_TEST(max_retries_does_not_apply_to_leases)
 {
     set_setting(&w, SETTING_MAX_RETRIES, 1);
@@ -480,6 +503,8 @@ suite_retry(void)
     tcase_add_test(tc, requeue_and_unseen_are_not_retries);
     tcase_add_test(tc, max_retries_counts_across_a_failover);
     tcase_add_test(tc, max_deliveries_replaces_max_retries);
+    tcase_add_test(tc,
+                   a_full_dead_letter_queue_does_not_lower_the_limit_to_max_retries);
     tcase_add_test(tc, max_retries_does_not_apply_to_leases);
     tcase_add_test(tc, paged_out_messages_are_retrying_and_keep_their_counts);
     tcase_add_loop_test(tc, blocked_messages_keep_their_attempts_in_any_order_of_return,
