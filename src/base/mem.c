@@ -171,6 +171,8 @@ mem_limit_retention(uint64_t max_bytes)
 {
     keep_bytes = max_bytes < KEEP_BYTES ? (int)max_bytes : KEEP_BYTES;
     (void)mallopt(M_TRIM_THRESHOLD, keep_bytes);
+    /* That call stops glibc from raising its mmap threshold, which would stay at 128 KiB. */
+    (void)mallopt(M_MMAP_THRESHOLD, keep_bytes / 2);
 }
 
 void

@@ -193,6 +193,17 @@ START_TEST(another_thread_retains_no_more_free_memory_than_the_limit)
     ck_assert_uint_le(mallinfo2().arena, before + (1 << 20));
 }
 END_TEST
+
+START_TEST(a_retention_limit_does_not_make_every_large_buffer_a_mapping)
+{
+    mem_limit_retention(32 << 20);
+    mem_free(mem_alloc(4 << 20));
+    size_t before = mallinfo2().hblks;
+    void *buffer = mem_alloc(4 << 20);
+    ck_assert_uint_eq(mallinfo2().hblks, before);
+    mem_free(buffer);
+}
+END_TEST
 #endif
 
 Suite *
@@ -208,6 +219,8 @@ suite_mem(void)
     TCase *limits = tcase_create("mem limits");
     tcase_add_test_raise_signal(limits, out_of_memory_aborts, SIGABRT);
     tcase_add_test(limits, another_thread_retains_no_more_free_memory_than_the_limit);
+    tcase_add_test(limits,
+                   a_retention_limit_does_not_make_every_large_buffer_a_mapping);
     tcase_add_test(limits, overflowing_size_returns_null);
     tcase_add_loop_test(limits, loading_uses_smaller_heap_steps_under_a_data_limit, 0,
                         6);
