@@ -83,14 +83,28 @@ bytes_reserve(struct bytes *b, size_t more)
         grow(b, more);
 }
 
-uint8_t *
-bytes_extend(struct bytes *b, size_t count)
+static uint8_t *
+take_reserved(struct bytes *b, size_t count)
 {
-    /* Never return NULL, even if count is 0. */
-    bytes_reserve(b, count == 0 ? 1 : count);
     uint8_t *at = b->data + b->size;
     b->size += count;
     return at;
+}
+
+/* Not inlined, so that bytes_extend() needs no stack frame. */
+static __attribute__((noinline)) uint8_t *
+reserve_and_take(struct bytes *b, size_t count)
+{
+    /* Never return NULL, even if count is 0. */
+    bytes_reserve(b, count == 0 ? 1 : count);
+    return take_reserved(b, count);
+}
+
+uint8_t *
+bytes_extend(struct bytes *b, size_t count)
+{
+    return count < b->capacity - b->size ? take_reserved(b, count)
+                                         : reserve_and_take(b, count);
 }
 
 void
