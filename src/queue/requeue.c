@@ -60,8 +60,9 @@ is_exhausted(const struct message *m, const struct requeue *how)
     if (m->state == MESSAGE_LEASED &&
         m->queue->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY)
         return false;
-    if (max_deliveries > 0 && !queue_is_limit_suspended(m->queue))
-        return message_attempts(m) >= max_deliveries && !message_lacks_dead_space(m);
+    if (max_deliveries > 0)
+        return message_attempts(m) >= max_deliveries &&
+               !queue_is_limit_suspended(m->queue) && !message_lacks_dead_space(m);
     if (how->blame == BLAME_SOLO_LOSS)
         return max_retries > 0 && m->delivery.solo_losses + 1 >= LIMIT_SOLO_LOSSES;
     return how->is_retry && max_retries > 0 && m->delivery.retries + 1u >= max_retries;

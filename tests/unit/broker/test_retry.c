@@ -127,7 +127,7 @@ START_TEST(max_deliveries_replaces_max_retries)
 }
 END_TEST
 
-START_TEST(a_full_dead_letter_queue_does_not_lower_the_limit_to_max_retries)
+START_TEST(a_full_or_deleted_dead_letter_queue_does_not_enable_max_retries)
 {
     struct record_settings_set set = {1, {{SETTING_MAX_MESSAGES, 1}}};
     struct slice name = slice_from_text("dead");
@@ -143,6 +143,8 @@ START_TEST(a_full_dead_letter_queue_does_not_lower_the_limit_to_max_retries)
     retry_after(&id, 1);
     nack(&id, OUTCOME_RELEASE);
     ck_assert_uint_eq(dead->counts.messages, 1);
+    if (_i == 1)
+        ck_assert_int_eq(broker_delete_queue(w.b, name, &batch), ST_OK);
     id = send_text(&w, "job", 0);
     commit();
     retry_after(&id, 1);
@@ -503,8 +505,8 @@ suite_retry(void)
     tcase_add_test(tc, requeue_and_unseen_are_not_retries);
     tcase_add_test(tc, max_retries_counts_across_a_failover);
     tcase_add_test(tc, max_deliveries_replaces_max_retries);
-    tcase_add_test(tc,
-                   a_full_dead_letter_queue_does_not_lower_the_limit_to_max_retries);
+    tcase_add_loop_test(
+        tc, a_full_or_deleted_dead_letter_queue_does_not_enable_max_retries, 0, 2);
     tcase_add_test(tc, max_retries_does_not_apply_to_leases);
     tcase_add_test(tc, paged_out_messages_are_retrying_and_keep_their_counts);
     tcase_add_loop_test(tc, blocked_messages_keep_their_attempts_in_any_order_of_return,
