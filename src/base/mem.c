@@ -30,8 +30,6 @@
 /* Larger allocations use mmap. This is glibc's maximum threshold. */
 #define OWN_MAP_BYTES      (32 << 20)
 
-static int keep_bytes = KEEP_BYTES; /* Lowered by mem_limit_retention(). */
-
 /* The heap's end at the last mem_load_step(), or 0 if no load is in progress. Main
  * thread only. */
 static _Thread_local uintptr_t heap_seen;
@@ -169,7 +167,7 @@ mem_limit_pools(int count)
 void
 mem_limit_retention(uint64_t max_bytes)
 {
-    keep_bytes = max_bytes < KEEP_BYTES ? (int)max_bytes : KEEP_BYTES;
+    int keep_bytes = max_bytes < KEEP_BYTES ? (int)max_bytes : KEEP_BYTES;
     (void)mallopt(M_TRIM_THRESHOLD, keep_bytes);
     /* That call stops glibc from raising its mmap threshold, which would stay at 128 KiB. */
     (void)mallopt(M_MMAP_THRESHOLD, keep_bytes / 2);
@@ -211,12 +209,11 @@ has_limit(__rlimit_resource_t resource)
 }
 
 /* Raises the mmap threshold so that allocations come from the heap, where they can use
- * huge pages. Raises the trim threshold so that the heap retains freed memory. */
+ * huge pages. */
 void
 mem_load_begin(void)
 {
     (void)mallopt(M_MMAP_THRESHOLD, OWN_MAP_BYTES);
-    (void)mallopt(M_TRIM_THRESHOLD, keep_bytes);
     (void)mallopt(M_TOP_PAD, has_limit(RLIMIT_AS) || has_limit(RLIMIT_DATA)
                                  ? LIMITED_STEP_BYTES
                                  : LOAD_STEP_BYTES);

@@ -4,8 +4,8 @@
 
 #include <stdint.h>
 
-/* Limits the free memory at the end of each malloc arena to max_bytes, if that is less than the
- * default. mem_trim() can release that memory only in the main thread's arena. Call it before
+/* Limits the free memory at the end of each malloc arena to max_bytes, or to 64 MiB if that is
+ * less. mem_trim() can release that memory only in the main thread's arena. Call it before
  * starting threads. */
 void mem_limit_retention(uint64_t max_bytes);
 
