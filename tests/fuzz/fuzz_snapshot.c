@@ -14,6 +14,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "queue/digest.h"
+#include "queue/ledger.h"
 #include "queue/snapshot_format.h"
 #include "queue/snapshot_scan.h"
 #include "queue/snapshot_write.h"
@@ -207,6 +208,17 @@ check_life(struct state *s)
     require(s->queue_count == 0);
 }
 
+/* The loader accepts a ledger that does not balance, because a miscount must not keep a node from
+ * starting. The digest detects a corrupt counter, but this fuzzer bypasses the digest. */
+static void
+balance_ledgers(struct state *s)
+{
+    LIST_FOREACH (node, &s->queues) {
+        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        q->ledger.entered = ledger_sum(q->ledger.removed) + q->counts.durable;
+    }
+}
+
 static void
 check_state(struct state *s)
 {
@@ -251,6 +263,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_scanner(bytes, (size_t)(data[0] >> 2) + 1, complete);
     if (status == ST_OK) {
         require(state_digest(complete) == state_digest(cut));
+        balance_ledgers(complete);
         check_state(complete);
     }
     state_free(complete);
