@@ -238,7 +238,8 @@ START_TEST(concurrent_requests_share_a_snapshot)
     for (int i = 0; i < 10; i++)
         fds[i] = begin("GET /number");
     AWAIT(snapshot_requests == 1);
-    test_nap();
+    /* The listener has read all ten requests when it answers a later one. */
+    ck_assert_int_eq(code_of(finish(begin("GET /missing"), false)), 404);
     ck_assert_int_eq(code_of(finish(fds[0], true)), 200);
     for (int i = 1; i < 10; i++)
         ck_assert_int_eq(code_of(finish(fds[i], true)), 200);
