@@ -1,6 +1,6 @@
 // The last phase of the pressure test, in which healthy consumers must be able to empty every queue.
 import { sleep } from "../../lib.mjs";
-import { Failure, HANG_MS } from "../nodes.mjs";
+import { EXIT_NOT_FOUND, Failure, HANG_MS } from "../nodes.mjs";
 import { attempt, receive } from "./tenant.mjs";
 
 const CREDIT = 20;
@@ -13,6 +13,14 @@ async function release(nodes, tenants) {
   for (const endLease of tenants.flatMap((tenant) => tenant.leases.splice(0))) {
     let last;
     await nodes.poll(() => `the end of a lease. The last error was ${last.message}`, () => endLease().catch((error) => (last = error).status < 500 && error.status > 0 && !/Throttled/.test(error.message)));
+  }
+}
+
+/** Gives up the restores that the backup action has interrupted. Their incomplete queues accept no consumer. */
+async function cancelImports(nodes) {
+  const { tasks } = await nodes.command(["task", "list"]);
+  for (const { task, kind, state } of tasks) {
+    if (kind === "import" && state === "running") await nodes.command(["task", "cancel", task], EXIT_NOT_FOUND);
   }
 }
 
@@ -32,6 +40,7 @@ async function listBacklogs(nodes) {
 /** Consumes all messages and dead letters with the operator's key, and returns their number. Throws if that stalls. */
 export async function drain(nodes, operator, tenants) {
   await release(nodes, tenants);
+  await cancelImports(nodes);
   const links = new Map();
   let [connection, count, progressAt, leftMin] = [undefined, 0, Date.now(), Infinity];
   const accept = (delivery, receiver) => {
