@@ -7,7 +7,7 @@
 #ifndef HF_CLUSTER_INBOUND_H
 #define HF_CLUSTER_INBOUND_H
 
-#include "base/list.h"
+#include "base/container/list.h"
 #include "cluster/link.h"
 
 #define INBOUND_PENDING_MAX 32

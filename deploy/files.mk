@@ -25,13 +25,13 @@ examples_DATA = \
 if HAVE_SYSTEMD
 systemdsystemunit_DATA = units/holdfast.service
 sysusersdir = $(prefix)/lib/sysusers.d
-sysusers_DATA = deploy/holdfast-users.conf
+sysusers_DATA = deploy/systemd/holdfast-users.conf
 tmpfilesdir = $(prefix)/lib/tmpfiles.d
-tmpfiles_DATA = deploy/holdfast-data.conf
+tmpfiles_DATA = deploy/systemd/holdfast-data.conf
 endif
 
 # The unit contains the absolute path of holdfastd.
 CLEANFILES += units/holdfast.service
-units/holdfast.service: $(srcdir)/deploy/holdfast.service Makefile
+units/holdfast.service: $(srcdir)/deploy/systemd/holdfast.service Makefile
 	$(AM_V_GEN)$(MKDIR_P) units && \
-	    sed 's|/usr/local/sbin/|$(sbindir)/|' $(srcdir)/deploy/holdfast.service >$@.new && mv $@.new $@
+	    sed 's|/usr/local/sbin/|$(sbindir)/|' $(srcdir)/deploy/systemd/holdfast.service >$@.new && mv $@.new $@

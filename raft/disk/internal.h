@@ -22,7 +22,7 @@
 #ifndef HF_RAFT_DISK_INTERNAL_H
 #define HF_RAFT_DISK_INTERNAL_H
 
-#include "base/mailbox.h"
+#include "base/container/mailbox.h"
 #include "raft/disk/format.h"
 
 #include <pthread.h>

@@ -2,9 +2,9 @@
 #include "admin/args.h"
 
 #include "admin/authz.h"
-#include "base/calendar.h"
-#include "broker/quota.h"
-#include "queue/subscription.h"
+#include "base/text/calendar.h"
+#include "broker/tenant/quota.h"
+#include "queue/topic/subscription.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,7 +4,7 @@
 #define HF_ADMIN_ARGS_H
 
 #include "admin/registry.h"
-#include "base/json.h"
+#include "base/json/json.h"
 
 /* Returns the queue named by --queue. Without that option, returns the queue that the
  * caller is logged in to, or else the cluster's only queue. On failure, sends an error
@@ -77,7 +77,7 @@ bool command_read_id(const char *text, struct uuid *ret_id);
 /* Parses a positive decimal integer. Returns false if text is malformed, zero or not
  * below RECORD_NUMBER_LIMIT. */
 bool command_read_number(const char *text, uint64_t *ret_number);
-/* Parses a time in a format of base/calendar.h into milliseconds since 1970. On the
+/* Parses a time in a format of base/text/calendar.h into milliseconds since 1970. On the
  * leader, relative times use cluster time. The result is 0 only if text is NULL. On
  * failure, sends an error reply, frees the command and returns false. */
 bool
@@ -87,7 +87,7 @@ command_read_time(struct command *command, const char *text, uint64_t *ret_ms) M
 /* Formats milliseconds since 1970 as "2026-11-30T12:00:00.123Z". */
 void command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES]);
 
-/* If q is fenced (broker/fence.h), sends an error reply, frees the command and returns true. */
+/* If q is fenced (broker/admin/fence.h), sends an error reply, frees the command and returns true. */
 bool command_refuse_fenced(struct command *command, const struct queue *q) MUST_USE;
 /* Returns a static text that explains the state of a fenced or draining queue. The text continues a
  * sentence that begins with the queue's name. */

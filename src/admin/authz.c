@@ -2,9 +2,9 @@
  * on the control socket, and has all permissions. */
 #include "admin/authz.h"
 
-#include "broker/access.h"
-#include "broker/dead_letters.h"
-#include "broker/quota.h"
+#include "broker/tenant/access.h"
+#include "broker/delivery/dead_letters.h"
+#include "broker/tenant/quota.h"
 #include "broker/work.h"
 
 #include <string.h>

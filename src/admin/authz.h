@@ -8,7 +8,7 @@
 #define HF_ADMIN_AUTHZ_H
 
 #include "admin/socket.h"
-#include "queue/subscription.h"
+#include "queue/topic/subscription.h"
 #include "queue/task.h"
 #include "rpc/access.h"
 
@@ -39,7 +39,7 @@ bool caller_may_see_task(const struct command *command,
 /* Returns the stored name ("topics/NAME") of a topic that controls q, or NULL if no
  * topic does. The name is borrowed from the topic.
  *
- * A topic controls a dedicated queue (queue/subscription.h) that an admin command has
+ * A topic controls a dedicated queue (queue/topic/subscription.h) that an admin command has
  * bound to it. To set that queue's daily limits or to delete the queue, a caller can
  * use permissions on the controlling topics, but needs them on all of these topics. If
  * the caller has none of `permissions` on one of them, the function returns that topic,
@@ -53,13 +53,13 @@ const char *caller_controlling_topic(const struct command *command,
 bool
 caller_require(struct command *command, uint8_t permissions, const char *name) MUST_USE;
 
-/* Works like caller_require() for the shared dead-letter queue of q (broker/dead_letters.h).
+/* Works like caller_require() for the shared dead-letter queue of q (broker/delivery/dead_letters.h).
  * Returns true if q has none. */
 bool caller_require_shared(struct command *command,
                            uint8_t permissions,
                            const struct queue *q) MUST_USE;
 
-/* Returns the tenant that is charged for the command (queue/tenant.h), without adding a reference.
+/* Returns the tenant that is charged for the command (queue/tenant/tenant.h), without adding a reference.
  * Returns NULL for the operator, or if the caller's access key or queue no longer exists. */
 struct tenant *command_tenant(const struct command *command);
 

@@ -3,9 +3,9 @@
 #include "admin/command.h"
 
 #include "admin/stream.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -9,8 +9,8 @@
 #include "admin/registry.h"
 #include "base/limits.h"
 #include "base/mem.h"
-#include "broker/audit.h"
-#include "broker/scan.h"
+#include "broker/admin/audit.h"
+#include "broker/backlog/scan.h"
 #include "broker/work.h"
 #include "protocol/websocket/reply.h"
 
@@ -18,7 +18,7 @@
 #include <string.h>
 
 #define REPLY_MAX_BYTES  (LIMIT_FRAME_BYTES - 64)
-/* A command that waits for a scan of paged-out messages (broker/scan.h) fails this long
+/* A command that waits for a scan of paged-out messages (broker/backlog/scan.h) fails this long
  * before its deadline. If another node has forwarded the command, the error then
  * reaches that node before it times out. */
 #define SCAN_MARGIN_MS   1000

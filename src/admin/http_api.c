@@ -15,9 +15,9 @@
 #include "admin/embedded.h"
 #include "admin/openapi.h"
 #include "base/exit_code.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/http/header.h"
 #include "rpc/admin_request.h"
 

@@ -6,7 +6,7 @@
 #include "admin/command.h"
 #include "admin/dispatch.h"
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 
 #include <string.h>
 

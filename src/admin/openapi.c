@@ -2,7 +2,7 @@
 #include "admin/openapi.h"
 
 #include "admin/embedded.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "command/table.h"
 #include "rpc/access.h"
 

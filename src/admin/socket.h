@@ -18,7 +18,7 @@
 #define HF_ADMIN_SOCKET_H
 
 #include "base/exit_code.h"
-#include "broker/admin_jobs.h"
+#include "broker/tenant/admin_jobs.h"
 #include "command/table.h"
 #include "node/node.h"
 
@@ -153,7 +153,7 @@ void control_request_peer(struct node *n,
                           const char *line,
                           void (*done_cb)(void *ctx, struct command *command),
                           void *done_ctx);
-/* Counts the command against its caller's quota max-admin-jobs (broker/admin_jobs.h)
+/* Counts the command against its caller's quota max-admin-jobs (broker/tenant/admin_jobs.h)
  * until it completes. Does nothing if the command is already counted. If the quota is
  * exhausted, sends an error reply, frees the command and returns false. */
 bool command_begin_job(struct command *command) MUST_USE;
@@ -163,7 +163,7 @@ bool command_is_abandoned(const struct command *command);
 /* Takes ownership of the command. When the batch commits, calls then_cb or sends the
  * reply. Fails the command if leadership is lost or the deadline passes first. */
 void command_wait_batch(struct command *command, uint64_t batch);
-/* Handles `status`, the result of a scan of messages (broker/scan.h). Returns true if
+/* Handles `status`, the result of a scan of messages (broker/backlog/scan.h). Returns true if
  * the command's handler can continue. If `status` is ST_AGAIN, ST_TIMEOUT or ST_IO,
  * this function takes ownership of the command, discards the command's output and
  * returns false. After ST_AGAIN, the dispatcher calls retry_cb in the next event loop

@@ -3,7 +3,7 @@
 #include "admin/stream.h"
 
 #include "base/exit_code.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/mem.h"
 
 #include <assert.h>

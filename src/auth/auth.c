@@ -4,8 +4,8 @@
 #include "auth/auth.h"
 
 #include "auth/throttle.h"
-#include "base/heap.h"
-#include "base/map.h"
+#include "base/container/heap.h"
+#include "base/container/map.h"
 #include "base/mem.h"
 
 #include <assert.h>

@@ -11,14 +11,14 @@
 #include "backup/load.h"
 #include "base/mem.h"
 #include "base/version.h"
-#include "queue/backlog.h"
-#include "queue/dedup.h"
+#include "queue/backlog/backlog.h"
+#include "queue/message/dedup.h"
 #include "queue/import.h"
 #include "queue/metadata_fields.h"
-#include "queue/producer.h"
-#include "queue/subscription.h"
+#include "queue/message/producer.h"
+#include "queue/topic/subscription.h"
 #include "queue/task.h"
-#include "queue/tenant.h"
+#include "queue/tenant/tenant.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -31,7 +31,7 @@ struct exporter {
     const struct loaded_backup *loaded;
     const struct state *state;
     /* queues[0] is the exported queue or topic. If it is a dedicated queue
-     * (queue/subscription.h), queues[1] is its dead-letter queue, NAME.dlq. Otherwise,
+     * (queue/topic/subscription.h), queues[1] is its dead-letter queue, NAME.dlq. Otherwise,
      * queues[1] is NULL. */
     const struct queue *queues[2];
     char names[2][STORED_NAME_BYTES + 1]; /* Their names in the stream. */

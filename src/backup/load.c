@@ -2,12 +2,12 @@
  * resulting state. */
 #include "backup/load.h"
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/mem.h"
-#include "queue/access.h"
-#include "queue/backlog.h"
-#include "queue/subscription.h"
-#include "queue/topic.h"
+#include "queue/tenant/access.h"
+#include "queue/backlog/backlog.h"
+#include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
 
 #include <errno.h>
 #include <stdarg.h>

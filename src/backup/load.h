@@ -9,7 +9,7 @@
 #include "backup/format.h"
 #include "backup/verify.h"
 #include "base/exit_code.h"
-#include "queue/snapshot_write.h"
+#include "queue/snapshot/snapshot_write.h"
 #include "store/job.h"
 
 #include <stdio.h>
@@ -56,7 +56,7 @@ int backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded
 void backup_unload(struct loaded_backup *l);
 /* Returns true if a backup of the single queue `kept` includes the queue or topic q.
  * Besides `kept`, such a backup includes the topics to which `kept` is subscribed. For
- * a dedicated queue (queue/subscription.h), it includes the dead-letter queue NAME.dlq.
+ * a dedicated queue (queue/topic/subscription.h), it includes the dead-letter queue NAME.dlq.
  * If `kept` is moving to another cluster, it includes every queue and topic of that
  * move. */
 bool

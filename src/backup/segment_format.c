@@ -2,8 +2,8 @@
 #include "backup/segment_format.h"
 
 #include "base/crc32c.h"
-#include "queue/backlog_fields.h"
-#include "queue/topic.h"
+#include "queue/backlog/backlog_fields.h"
+#include "queue/topic/topic.h"
 
 #include <string.h>
 

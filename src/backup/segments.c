@@ -4,8 +4,8 @@
 #include "backup/load.h"
 #include "backup/segment_format.h"
 #include "base/crc32c.h"
-#include "queue/backlog.h"
-#include "queue/subscription.h"
+#include "queue/backlog/backlog.h"
+#include "queue/topic/subscription.h"
 #include "store/disk/dir.h"
 #include "store/listing.h"
 

@@ -4,9 +4,9 @@
 #include "backup/load.h"
 #include "backup/segment_format.h"
 #include "base/crc32c.h"
-#include "queue/access.h"
-#include "queue/backlog.h"
-#include "queue/topic.h"
+#include "queue/tenant/access.h"
+#include "queue/backlog/backlog.h"
+#include "queue/topic/topic.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -31,7 +31,7 @@
 #define LIMIT_EXTENDED_DELAY_SECS  31536000
 
 /* The maximum number of publishes that a queue remembers for one producer
- * (queue/producer.h). */
+ * (queue/message/producer.h). */
 #define LIMIT_PRODUCER_WINDOW 4096
 /* The highest sequence number of a producer. JSON parsers represent it exactly. */
 #define LIMIT_PRODUCER_SEQ    9007199254740991
@@ -190,7 +190,7 @@
 #define LIMIT_FAILOVER_WAIT_MS 10000
 /* Without max-deliveries, a message is dead-lettered after this many solo losses. In a
  * solo loss, a consumer in extended mode disappears while this message is its only one
- * in flight (broker/isolation.h). */
+ * in flight (broker/delivery/isolation.h). */
 #define LIMIT_SOLO_LOSSES      3
 #ifndef LIMIT_BODY_REF_BYTES /* The simulator uses smaller values. */
 /* If a follower forwarded a message body of at least this size to the leader, the

@@ -13,7 +13,7 @@
 #include "base/bytes.h"
 #include "base/log_limit.h"
 #include "base/now.h"
-#include "base/text.h"
+#include "base/text/text.h"
 
 #include <pthread.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  * space. A quoted value uses JSON escapes, so it is copied unchanged. */
 #include "base/log_fields.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -135,7 +135,7 @@ struct queue_spec {
  * change. The change is committed when broker_committed_batch() reaches that number.
  *
  * Returns ST_NOTLEADER, ST_EXISTS, ST_RANGE if there are too many queues, or ST_FULL if
- * the disks are full. Returns ST_DENIED if the current actor (broker/audit.h), which becomes
+ * the disks are full. Returns ST_DENIED if the current actor (broker/admin/audit.h), which becomes
  * the owner, has reached its max-queues, and ST_NOMEM if it has no memory for a queue. Returns ST_INVALID unless the name has 1 to 120 characters from
  * A-Z, a-z, 0-9, '-', '_' and '.'. */
 enum status broker_create_queue(struct broker *b,
@@ -181,7 +181,7 @@ enum status broker_redrive(struct broker *b,
                            struct slice name,
                            const struct uuid *id,
                            uint64_t *ret_batch) MUST_USE;
-/* Raises the cluster's format version (queue/format_version.h). The caller must have
+/* Raises the cluster's format version (queue/record/format_version.h). The caller must have
  * checked that every member supports it. Returns ST_EXISTS if the cluster is already at
  * or above that version, ST_RANGE above FORMAT_VERSION_CURRENT, or ST_NOTLEADER. */
 enum status broker_raise_format_version(struct broker *b,

@@ -2,11 +2,11 @@
  * of the entire state. */
 #include "broker/broker.h"
 
-#include "broker/dispatch.h"
+#include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
-#include "broker/session.h"
-#include "queue/leased.h"
-#include "queue/waiting.h"
+#include "broker/delivery/session.h"
+#include "queue/message/leased.h"
+#include "queue/message/waiting.h"
 
 #include <string.h>
 

@@ -21,33 +21,33 @@
  *      for due messages has caught up, these have a ready_ms after cluster time.
  *   B5 The connection counters match the client lists.
  *   B6 The cursors of a selective consumer have passed no deliverable message that it accepts,
- *      unless the queue has reported that message as a change (broker/selective.h). */
+ *      unless the queue has reported that message as a change (broker/delivery/selective.h). */
 #ifndef HF_BROKER_INTERNAL_H
 #define HF_BROKER_INTERNAL_H
 
-#include "broker/backfill.h"
+#include "broker/topic/backfill.h"
 #include "broker/batch.h"
 #include "broker/broker.h"
 #include "broker/clock.h"
-#include "broker/connection.h"
-#include "broker/consumer_policy.h"
-#include "broker/disk_space.h"
-#include "broker/dispatch.h"
-#include "broker/events.h"
-#include "broker/failures.h"
+#include "broker/client/connection.h"
+#include "broker/delivery/consumer_policy.h"
+#include "broker/tenant/disk_space.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/admin/events.h"
+#include "broker/delivery/failures.h"
 #include "broker/memory.h"
-#include "broker/pager.h"
-#include "broker/parked.h"
-#include "broker/poller.h"
-#include "broker/quota.h"
-#include "broker/rejections.h"
-#include "broker/scan_window.h"
-#include "broker/selective.h"
+#include "broker/backlog/pager.h"
+#include "broker/backlog/parked.h"
+#include "broker/api/poller.h"
+#include "broker/tenant/quota.h"
+#include "broker/publish/rejections.h"
+#include "broker/backlog/scan_window.h"
+#include "broker/delivery/selective.h"
 #include "broker/timer.h"
-#include "broker/transaction.h"
+#include "broker/publish/transaction.h"
 #include "broker/work.h"
-#include "queue/dedup.h"
-#include "queue/waiting.h"
+#include "queue/message/dedup.h"
+#include "queue/message/waiting.h"
 #include "rpc/link_options.h"
 
 #define QUEUE_TYPE_COUNT 2
@@ -62,12 +62,12 @@
 struct leader_queue {
     struct queue *queue;
     struct list clients;          /* All clients of this queue, in any phase. */
-    struct list client_shares;    /* See broker/client_share.h. */
+    struct list client_shares;    /* See broker/tenant/client_share.h. */
     struct list copy_subscribers; /* Logged-in copy subscribers. */
     /* The consumers that can accept a message, in the order in which they are served:
      * stalled consumers last, then by consumer.round_robin_seq, and then by session number. */
     struct tree ready_consumers;
-    /* The number of selective consumers that can accept a message (broker/selective.h). They are not
+    /* The number of selective consumers that can accept a message (broker/delivery/selective.h). They are not
      * in ready_consumers. */
     uint64_t ready_selective;
     struct searches *searches; /* NULL until the queue has a selective consumer. */
@@ -77,7 +77,7 @@ struct leader_queue {
     uint64_t round_robin_seq;
     /* The start time of the current isolation round, or 0. Rounds limit how much of the
      * time the queue spends on isolating messages that may crash consumers
-     * (broker/isolation.h). */
+     * (broker/delivery/isolation.h). */
     uint64_t isolation_round_ms;
     uint64_t used_ms;   /* When the queue last had a client, request or message. */
     uint64_t acked_ms;  /* The time of the last ack or leader change, or 0. */
@@ -85,11 +85,11 @@ struct leader_queue {
     /* The consumers whose disconnected sessions are saved for a resume, ordered by
      * expiry. */
     struct tree saved;
-    /* The producers without a client, longest idle first (broker/producer.h). */
+    /* The producers without a client, longest idle first (broker/publish/producer.h). */
     struct list idle_producers;
-    struct list pollers; /* The SQS and SMQ consumers, by number (broker/poller.h). */
+    struct list pollers; /* The SQS and SMQ consumers, by number (broker/api/poller.h). */
     struct list polls;   /* Long polls, in order of arrival. */
-    /* The receive requests that can be repeated (broker/attempts.h), or NULL. */
+    /* The receive requests that can be repeated (broker/api/attempts.h), or NULL. */
     struct attempts *attempts;
     /* Long polls whose gateway is paused, in order of arrival. */
     struct list paused_polls;
@@ -117,7 +117,7 @@ struct leader_queue {
     /* The id of the last message that a receive with API_BROWSES examined. The next
      * such receive continues after it. */
     struct uuid browsed;
-    /* The state of the search for expired paged-out messages (broker/backlog_expiry.h),
+    /* The state of the search for expired paged-out messages (broker/backlog/backlog_expiry.h),
      * or NULL. */
     struct backlog_expiry *backlog_expiry;
     /* The last retry pass (parking.pass) in which a parked request with receipt handles
@@ -128,10 +128,10 @@ struct leader_queue {
     struct timer timers[LEADER_QUEUE_TIMERS];
     /* The runner of each kind of task, or NULL if no task of that kind is running. */
     struct task_runner *task_runners[TASK_KINDS];
-    /* During an import (broker/import.h), the bytes of a frame that has not yet arrived
+    /* During an import (broker/admin/import.h), the bytes of a frame that has not yet arrived
      * completely. */
     struct bytes import_pending;
-    /* The state of the queue's subscriptions that are catching up (broker/backfill.h). */
+    /* The state of the queue's subscriptions that are catching up (broker/topic/backfill.h). */
     struct list catch_ups;
     /* For a topic, `matches` caches which subscriptions' filters match one message.
      * matched_body identifies that message and is never dereferenced. It is NULL if
@@ -202,14 +202,14 @@ struct consumer {
     /* True while the session is retained for its gateway to reattach it
      * (broker_await_gateways()). It is then not in lq->saved. */
     bool is_awaited;
-    /* How often the consumer has stalled since it last responded (broker/ack_timeout.h). */
+    /* How often the consumer has stalled since it last responded (broker/delivery/ack_timeout.h). */
     uint8_t stalls;
     enum restriction restriction;
     struct timer restriction_end; /* Runs exactly while the consumer is restricted. */
     uint64_t settled_ms;      /* When the consumer last sent an ack or nack, or 0. */
     uint64_t timed_out_ms;    /* When one of its messages last timed out, or 0. */
     uint64_t round_robin_seq; /* See leader_queue.round_robin_seq. */
-    /* These fields are zero except for AMQP links (broker/link.h). */
+    /* These fields are zero except for AMQP links (broker/client/link.h). */
     bool is_presettled;
     /* The options (enum link_option) of the AMQP link that was last attached to this
      * session. 0 if no link has attached since this node became the leader. */
@@ -251,17 +251,17 @@ struct client {
     /* A reference to the tenant that the client is charged to. It is the queue's tenant unless
      * the client uses an access key or is anonymous. */
     struct tenant *tenant;
-    /* The count of the tenant's clients on this queue (broker/client_share.h), or NULL. */
+    /* The count of the tenant's clients on this queue (broker/tenant/client_share.h), or NULL. */
     struct client_share *share;
     const struct consumer_policy *policy;
     /* The consumer of a subscriber in distribute mode, otherwise NULL. */
     struct consumer *consumer;
     struct browser
-        *browser; /* Set instead of `consumer` for a browser (broker/browser.h). */
+        *browser; /* Set instead of `consumer` for a browser (broker/delivery/browser.h). */
     struct producer *producer; /* The producer of a publisher, or NULL. */
     /* The login request during CLIENT_VERIFYING, otherwise NULL. */
     struct request *login;
-    /* The request that waits for a scan (broker/parked.h), or NULL. */
+    /* The request that waits for a scan (broker/backlog/parked.h), or NULL. */
     struct parked *parked;
     /* The batch that the client's latest output waits for. It never decreases, which
      * keeps output in order. */
@@ -300,13 +300,13 @@ struct broker {
     struct connections connections;
     struct map polls;
     struct pollers pollers;
-    struct access_keys *keys;   /* The parsed access keys (broker/authz.h), or NULL. */
+    struct access_keys *keys;   /* The parsed access keys (broker/tenant/authz.h), or NULL. */
     struct timer secret_expiry; /* Runs until keys->expires_ms. */
     struct parking parking;
     struct scans scans;
-    uint32_t admin_jobs; /* The jobs of all tenants (broker/admin_jobs.h). */
+    uint32_t admin_jobs; /* The jobs of all tenants (broker/tenant/admin_jobs.h). */
     /* Limits the rate at which the segments of large queues are read to find expired
-     * messages (broker/backlog_expiry.h). Earlier reads have used up the rate until
+     * messages (broker/backlog/backlog_expiry.h). Earlier reads have used up the rate until
      * this cluster time. */
     uint64_t backlog_expiry_ms;
     struct origin origins[BROKER_ORIGINS];
@@ -318,7 +318,7 @@ struct broker {
     struct scheduler scheduler;
     struct work_budget work;
     struct list listeners; /* Clients that are subscribed to notifications. */
-    /* The actor to which audit events are currently attributed (broker/audit.h). */
+    /* The actor to which audit events are currently attributed (broker/admin/audit.h). */
     struct actor actor;
     struct event_totals event_totals;
     uint64_t committed_index;
@@ -340,7 +340,7 @@ struct broker {
     /* True if the disks have no space for the log to grow (broker_set_disk_space()). */
     bool is_full;
     struct memory_admission memory;
-    /* The memory budget of all subscriptions together (broker/subscription_budget.h), or 0
+    /* The memory budget of all subscriptions together (broker/topic/subscription_budget.h), or 0
      * if they have none. */
     uint64_t subscription_budget_bytes;
     uint64_t queue_settings[SETTING_COUNT];

@@ -23,7 +23,7 @@ enum status leader_queue_find(const struct broker *b,
                               struct queue **ret_queue) MUST_USE;
 
 /* Logs the counts of the durability-0 messages that have left the queue since the last call, if
- * there are any (queue/ledger.h). */
+ * there are any (queue/message/ledger.h). */
 void leader_queue_replicate_ledger(struct broker *b, struct leader_queue *lq);
 
 #endif

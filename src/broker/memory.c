@@ -6,9 +6,9 @@
 #include "broker/memory.h"
 
 #include "broker/internal.h"
-#include "broker/producer.h"
-#include "broker/storage_quota.h"
-#include "queue/producer.h"
+#include "broker/publish/producer.h"
+#include "broker/tenant/storage_quota.h"
+#include "queue/message/producer.h"
 
 #include <assert.h>
 

@@ -1,6 +1,6 @@
 /* Admits everything that makes the replicated state or the leader's state grow (decision 150).
  *
- * The budget is the node's memory for messages. queue/account.h counts how much of it each tenant
+ * The budget is the node's memory for messages. queue/tenant/account.h counts how much of it each tenant
  * uses. A message is admitted with the largest history that it can get, so delivering, leasing,
  * requeuing and dead-lettering it need no further admission and cannot fail.
  *
@@ -27,7 +27,7 @@
 #ifndef HF_BROKER_MEMORY_H
 #define HF_BROKER_MEMORY_H
 
-#include "queue/tenant.h"
+#include "queue/tenant/tenant.h"
 
 struct broker;
 

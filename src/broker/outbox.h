@@ -53,7 +53,7 @@ void reply_refuse(struct broker *b,
                   unsigned code,
                   uint64_t required_batch);
 
-/* Closes the connection of a client whose queue is fenced (broker/fence.h). For an AMQP link, this
+/* Closes the connection of a client whose queue is fenced (broker/admin/fence.h). For an AMQP link, this
  * closes the whole connection, so that the client reconnects. */
 void outbox_close_fenced(struct broker *b,
                          uint16_t origin,

@@ -11,7 +11,7 @@
 #ifndef HF_BROKER_READS_H
 #define HF_BROKER_READS_H
 
-#include "base/list.h"
+#include "base/container/list.h"
 #include "broker/segments.h"
 #include "broker/timer.h"
 

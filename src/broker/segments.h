@@ -11,8 +11,8 @@
 struct broker;
 
 enum store_kind {
-    STORE_ARCHIVE, /* The past messages of topics (queue/topic.h). */
-    STORE_BACKLOG, /* The paged-out messages of queues (queue/backlog.h). */
+    STORE_ARCHIVE, /* The past messages of topics (queue/topic/topic.h). */
+    STORE_BACKLOG, /* The paged-out messages of queues (queue/backlog/backlog.h). */
     STORE_KINDS
 };
 

@@ -4,7 +4,7 @@
  * reference to its tenant from its first timer until it is empty and its turn has ended. */
 #include "broker/timer.h"
 
-#include "broker/filter_pace.h"
+#include "broker/tenant/filter_pace.h"
 #include "broker/internal.h"
 
 #include <assert.h>

@@ -6,12 +6,12 @@
  * on being punctual.
  *
  * Each tenant has a second run queue for selectors and browsers, because a client decides how
- * expensive those are. It is limited by a pace (broker/filter_pace.h), so searches neither keep the
+ * expensive those are. It is limited by a pace (broker/tenant/filter_pace.h), so searches neither keep the
  * core thread busy nor delay the tenant's other timers. Leader only, core thread only. */
 #ifndef HF_BROKER_TIMER_H
 #define HF_BROKER_TIMER_H
 
-#include "queue/tenant.h"
+#include "queue/tenant/tenant.h"
 
 struct broker;
 

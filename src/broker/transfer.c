@@ -7,8 +7,8 @@
 #include "base/limits.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
-#include "queue/leased.h"
-#include "queue/waiting.h"
+#include "queue/message/leased.h"
+#include "queue/message/waiting.h"
 
 #include <assert.h>
 

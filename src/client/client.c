@@ -5,7 +5,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/now.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "client/connect.h"
 #include "client/dial.h"
 #include "client/wsclient.h"

@@ -8,8 +8,8 @@
 #ifndef HF_CLIENT_CLIENT_H
 #define HF_CLIENT_CLIENT_H
 
-#include "base/json.h"
-#include "base/list.h"
+#include "base/json/json.h"
+#include "base/container/list.h"
 #include "client/holdfast.h"
 
 #include <pthread.h>

@@ -14,7 +14,7 @@
 #include "client/consumer.h"
 
 #include "base/now.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "rpc/error.h"
 
 #include <stdio.h>

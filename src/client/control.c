@@ -7,7 +7,7 @@
 #include "client/control.h"
 
 #include "base/now.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "client/connection.h"
 
 #include <string.h>

@@ -2,10 +2,10 @@
  * message without its consumer, such as holdfast_retry(). */
 #include "client/delivery.h"
 
-#include "base/json_walk.h"
+#include "base/json/json_walk.h"
 #include "base/mem.h"
 #include "base/now.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "client/batch.h"
 #include "client/fields.h"
 #include "client/message.h"

@@ -1,8 +1,8 @@
 /* Fills the member table in one pass. Nested values are stored as raw text. */
 #include "client/fields.h"
 
-#include "base/json_walk.h"
-#include "base/text.h"
+#include "base/json/json_walk.h"
+#include "base/text/text.h"
 
 #include <string.h>
 

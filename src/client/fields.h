@@ -3,7 +3,7 @@
 #ifndef HF_CLIENT_FIELDS_H
 #define HF_CLIENT_FIELDS_H
 
-#include "base/json.h"
+#include "base/json/json.h"
 
 /* A parsed object. All slices are borrowed from the text, and keys are not
  * unescaped. */

@@ -6,7 +6,7 @@
  * of the thread that started the consumer, because they run the application's code. */
 #include "base/mem.h"
 #include "base/now.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "client/consumer.h"
 #include "client/message.h"
 

@@ -2,7 +2,7 @@
 #include "client/handshake.h"
 
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "client/dial.h"
 #include "client/tls.h"
 #include "client/wsclient.h"

@@ -2,7 +2,7 @@
  * that the queue's defaults apply. */
 #include "client/message.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 #include "client/client.h"
 
 #include <string.h>

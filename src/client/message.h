@@ -2,7 +2,7 @@
 #ifndef HF_CLIENT_MESSAGE_H
 #define HF_CLIENT_MESSAGE_H
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "client/holdfast.h"
 
 /* The values of the JSON member "type", which tells whether a message body is text or

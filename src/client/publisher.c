@@ -14,7 +14,7 @@
  * iterates over a list. */
 #include "client/publisher.h"
 
-#include "base/list.h"
+#include "base/container/list.h"
 #include "base/mem.h"
 #include "base/now.h"
 #include "client/connection.h"

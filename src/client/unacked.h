@@ -11,8 +11,8 @@
 
 #include "base/bytes.h"
 #include "base/limits.h"
-#include "base/list.h"
-#include "base/tree.h"
+#include "base/container/list.h"
+#include "base/container/tree.h"
 #include "client/holdfast.h"
 
 struct client_delivery;

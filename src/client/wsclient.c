@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 #include "base/now.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "client/dial.h"
 
 #include <arpa/inet.h>

@@ -1,7 +1,7 @@
 /* Builds the option table and parses command lines with it. */
 #include "command/options.h"
 
-#include "base/nearest.h"
+#include "base/text/nearest.h"
 
 #include <errno.h>
 #include <inttypes.h>

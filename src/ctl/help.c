@@ -1,5 +1,5 @@
 /* Generates help from the command table. */
-#include "base/json.h"
+#include "base/json/json.h"
 #include "ctl/run.h"
 #include "ctl/table.h"
 

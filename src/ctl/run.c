@@ -1,7 +1,7 @@
 /* Runs one holdfastctl command line. It parses and validates the arguments, selects a
  * transport, requests confirmation if necessary, and calls the command's handler. */
 #include "ctl/run.h"
-#include "base/nearest.h"
+#include "base/text/nearest.h"
 #include "base/version.h"
 #include "ctl/commands/admin.h"
 #include "ctl/commands/filter.h"

@@ -2,15 +2,15 @@
  * so the result does not depend on the protocol that published it. */
 #include "diagnostics/browse.h"
 
-#include "base/printable.h"
-#include "base/text.h"
-#include "broker/message_history.h"
-#include "broker/scan.h"
+#include "base/text/printable.h"
+#include "base/text/text.h"
+#include "broker/admin/message_history.h"
+#include "broker/backlog/scan.h"
 #include "protocol/content/content.h"
-#include "queue/backlog.h"
-#include "queue/bulk.h"
-#include "queue/envelope.h"
-#include "queue/message_history.h"
+#include "queue/backlog/backlog.h"
+#include "queue/message/bulk.h"
+#include "queue/topic/envelope.h"
+#include "queue/message/message_history.h"
 
 #include <string.h>
 

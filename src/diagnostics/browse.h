@@ -3,8 +3,8 @@
 #ifndef HF_DIAGNOSTICS_BROWSE_H
 #define HF_DIAGNOSTICS_BROWSE_H
 
-#include "base/json.h"
-#include "broker/operate.h"
+#include "base/json/json.h"
+#include "broker/admin/operate.h"
 #include "diagnostics/sample.h"
 
 #define SEARCH_COUNT_MAX   100

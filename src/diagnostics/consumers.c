@@ -4,12 +4,12 @@
 #include "diagnostics/consumers.h"
 
 #include "base/mem.h"
-#include "broker/operate.h"
-#include "broker/selective.h"
-#include "broker/session.h"
+#include "broker/admin/operate.h"
+#include "broker/delivery/selective.h"
+#include "broker/delivery/session.h"
 #include "diagnostics/sample.h"
-#include "queue/leased.h"
-#include "queue/message_history.h"
+#include "queue/message/leased.h"
+#include "queue/message/message_history.h"
 
 #include <stdlib.h>
 

@@ -1,11 +1,11 @@
 /* Describes the consumers of a queue in a form that is the same for all protocols. A
  * consumer is a WebSocket session, an AMQP link, or an SQS or SMQ poller
- * (broker/poller.h). Only the leader knows their identities. Core thread only. */
+ * (broker/api/poller.h). Only the leader knows their identities. Core thread only. */
 #ifndef HF_DIAGNOSTICS_CONSUMERS_H
 #define HF_DIAGNOSTICS_CONSUMERS_H
 
-#include "base/json.h"
-#include "broker/poller.h"
+#include "base/json/json.h"
+#include "broker/api/poller.h"
 
 /* One consumer. Its pointers are borrowed until the broker runs again. */
 struct consumer_row {

@@ -7,10 +7,10 @@
 #include "diagnostics/depths.h"
 
 #include "base/mem.h"
-#include "broker/dead_letters.h"
+#include "broker/delivery/dead_letters.h"
 #include "broker/work.h"
 #include "diagnostics/sample.h"
-#include "queue/backlog.h"
+#include "queue/backlog/backlog.h"
 
 #include <assert.h>
 

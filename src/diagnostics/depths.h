@@ -12,7 +12,7 @@
 #ifndef HF_DIAGNOSTICS_DEPTHS_H
 #define HF_DIAGNOSTICS_DEPTHS_H
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "queue/state.h"
 
 #define DEPTHS_STEP_MS 15000

@@ -2,7 +2,7 @@
 #include "diagnostics/groups.h"
 
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/walk.h"
 

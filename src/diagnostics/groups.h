@@ -6,7 +6,7 @@
 #ifndef HF_DIAGNOSTICS_GROUPS_H
 #define HF_DIAGNOSTICS_GROUPS_H
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "queue/state.h"
 
 #define GROUPS_MAX 10

@@ -7,7 +7,7 @@
 #ifndef HF_DIAGNOSTICS_RATES_H
 #define HF_DIAGNOSTICS_RATES_H
 
-#include "base/json.h"
+#include "base/json/json.h"
 
 #define RATES_MINUTES 60
 #define MINUTE_MS     UINT64_C(60000)

@@ -1,13 +1,13 @@
 /* Counts dead letters in a small table that is searched linearly. */
 #include "diagnostics/reasons.h"
 
-#include "base/map.h"
-#include "base/mask.h"
+#include "base/container/map.h"
+#include "base/text/mask.h"
 #include "base/mem.h"
 #include "base/minmax.h"
-#include "broker/dead_letters.h"
+#include "broker/delivery/dead_letters.h"
 #include "diagnostics/walk.h"
-#include "queue/message_history.h"
+#include "queue/message/message_history.h"
 
 #include <stdlib.h>
 #include <string.h>

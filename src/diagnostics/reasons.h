@@ -1,12 +1,12 @@
 /* Groups dead letters by their reason and by their failure text with the ids and numbers masked
- * (base/mask.h).
+ * (base/text/mask.h).
  *
  * The groups are computed on demand from a bounded number of dead letters. A struct reasons
  * contains no pointers, so a scan can fill it in several steps while the queue changes. */
 #ifndef HF_DIAGNOSTICS_REASONS_H
 #define HF_DIAGNOSTICS_REASONS_H
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "queue/state.h"
 
 #define REASONS_MAX 256 /* The maximum number of groups. */

@@ -3,17 +3,17 @@
 #include "diagnostics/report.h"
 
 #include "base/mem.h"
-#include "broker/operate.h"
+#include "broker/admin/operate.h"
 #include "diagnostics/consumers.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/groups.h"
 #include "diagnostics/problem_text.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/reasons.h"
-#include "queue/leased.h"
-#include "queue/ledger.h"
-#include "queue/subscription.h"
-#include "queue/topic.h"
+#include "queue/message/leased.h"
+#include "queue/message/ledger.h"
+#include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
 
 #include <inttypes.h>
 #include <string.h>

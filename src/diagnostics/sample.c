@@ -2,17 +2,17 @@
  * over messages. */
 #include "diagnostics/sample.h"
 
-#include "broker/dead_letters.h"
+#include "broker/delivery/dead_letters.h"
 #include "broker/memory.h"
-#include "broker/paging.h"
+#include "broker/backlog/paging.h"
 #include "diagnostics/subscriptions.h"
-#include "queue/backlog.h"
-#include "queue/dedup.h"
-#include "queue/message_history.h"
-#include "queue/subscription.h"
+#include "queue/backlog/backlog.h"
+#include "queue/message/dedup.h"
+#include "queue/message/message_history.h"
+#include "queue/topic/subscription.h"
 #include "queue/task.h"
-#include "queue/topic.h"
-#include "queue/waiting.h"
+#include "queue/topic/topic.h"
+#include "queue/message/waiting.h"
 
 static void
 read_tasks(struct queue_sample *f, const struct queue *q, uint64_t now_ms)

@@ -4,7 +4,7 @@
 #define HF_DIAGNOSTICS_SAMPLE_H
 
 #include "broker/broker.h"
-#include "broker/failures.h"
+#include "broker/delivery/failures.h"
 
 struct queue_sample {
     /* Messages that are ready for delivery. Includes delayed messages if this node is
@@ -39,13 +39,13 @@ struct queue_sample {
     /* True if the queue's key-mode can make a message wait for other messages with the
      * same key. */
     bool has_key_limit;
-    bool is_subscription;     /* True for a dedicated queue (queue/subscription.h). */
+    bool is_subscription;     /* True for a dedicated queue (queue/topic/subscription.h). */
     bool is_subscription_dlq; /* True for a subscription's dead-letter queue. */
     bool is_delivery_paused;  /* True after `queue pause`. */
     /* The number of deduplication ids, which count towards max-messages-memory. */
     uint64_t dedup_ids;
     /* The following fields describe the deliveries that have failed since the queue's
-     * last ack (struct failures in broker/failures.h). They are zero if no delivery has
+     * last ack (struct failures in broker/delivery/failures.h). They are zero if no delivery has
      * failed, and while delivery is paused. */
     uint64_t failed;
     uint64_t failure_events;
@@ -84,7 +84,7 @@ struct queue_sample {
     uint64_t delivered_ms;     /* No message has been delivered since this time. */
     /* The last time at which the subscription had no lag behind its topic. */
     uint64_t caught_up_ms;
-    /* True if a subscription, or dead-letter-queue, is suspended (broker/grants.h). */
+    /* True if a subscription, or dead-letter-queue, is suspended (broker/tenant/grants.h). */
     bool has_suspended_binding;
     bool has_suspended_target;
     uint64_t advanced_ms; /* When the move or import last made progress. */

@@ -1,9 +1,9 @@
 /* Formats subscriptions for operators. */
 #include "diagnostics/subscriptions.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 #include "base/topic_name.h"
-#include "queue/topic.h"
+#include "queue/topic/topic.h"
 
 struct filter_parts
 filter_parts_of(const struct subscription_options *options)

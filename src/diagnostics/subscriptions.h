@@ -3,8 +3,8 @@
 #ifndef HF_DIAGNOSTICS_SUBSCRIPTIONS_H
 #define HF_DIAGNOSTICS_SUBSCRIPTIONS_H
 
-#include "base/json.h"
-#include "queue/subscription.h"
+#include "base/json/json.h"
+#include "queue/topic/subscription.h"
 
 /* The maximum number of subscriptions in the description of one queue or topic. */
 #define SUBSCRIPTIONS_LISTED 200

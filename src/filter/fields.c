@@ -5,9 +5,9 @@
  * limit. Recursion is bounded by JSON_DEPTH_MAX. */
 #include "filter/fields.h"
 
-#include "base/json_walk.h"
+#include "base/json/json_walk.h"
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "encoding/amqp_sections.h"
 #include "encoding/smq_block.h"
 #include "encoding/sqs_block.h"

@@ -2,11 +2,11 @@
  * for a view, when a selector first reads it. */
 #include "filter/properties.h"
 
-#include "base/json.h"
-#include "base/json_walk.h"
+#include "base/json/json.h"
+#include "base/json/json_walk.h"
 #include "base/mem.h"
 #include "base/minmax.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "encoding/amqp_sections.h"
 #include "encoding/smq_block.h"
 #include "encoding/sqs_block.h"

@@ -16,7 +16,7 @@
  * becomes one node, so only parentheses, NOT and signs make the tree deeper.
  *
  * The first error ends the input, so the rules need not check for errors. */
-#include "base/text.h"
+#include "base/text/text.h"
 #include "filter/form.h"
 #include "filter/properties.h"
 #include "filter/scalar.h"

@@ -7,9 +7,9 @@
  * The error texts state the same facts as those of SNS, because test suites compare
  * them. They quote the policy in its escaped form, so they contain no control
  * characters. Recursion is bounded by JSON_DEPTH_MAX. */
-#include "base/json_walk.h"
+#include "base/json/json_walk.h"
 #include "base/minmax.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "filter/form.h"
 #include "filter/scalar.h"
 

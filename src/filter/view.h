@@ -15,7 +15,7 @@
  * on a clock, so the same input always gives the same result. */
 #define FILTER_STEPS_MAX 5000000
 
-/* The parts of a message as they are stored. queue/message_source.h fills this in. */
+/* The parts of a message as they are stored. queue/message/message_source.h fills this in. */
 struct message_source {
     struct slice kind;
     struct slice subject;

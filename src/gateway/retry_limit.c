@@ -14,7 +14,7 @@
  * would also let the client's later requests overtake the failed one. */
 #include "gateway/internal.h"
 
-#include "queue/access.h"
+#include "queue/tenant/access.h"
 #include "rpc/api_request.h"
 
 #include <inttypes.h>

@@ -2,7 +2,7 @@
  * I/O. */
 #include "metrics/metrics.h"
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/version.h"
 
 static void

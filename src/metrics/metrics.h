@@ -7,8 +7,8 @@
 #ifndef HF_METRICS_METRICS_H
 #define HF_METRICS_METRICS_H
 
-#include "broker/events.h"
-#include "broker/quota.h"
+#include "broker/admin/events.h"
+#include "broker/tenant/quota.h"
 #include "config/memory_budget.h"
 #include "diagnostics/problems.h"
 #include "metrics/process.h"

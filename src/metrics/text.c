@@ -6,11 +6,11 @@
 
 #include "base/minmax.h"
 #include "base/version.h"
-#include "broker/rejections.h"
+#include "broker/publish/rejections.h"
 #include "diagnostics/forecast.h"
 #include "metrics/prometheus.h"
 #include "queue/events.h"
-#include "queue/ledger.h"
+#include "queue/message/ledger.h"
 
 #include <stddef.h>
 

@@ -21,9 +21,9 @@
 #ifndef HF_NET_ADMISSION_H
 #define HF_NET_ADMISSION_H
 
-#include "base/heap.h"
-#include "base/list.h"
-#include "base/map.h"
+#include "base/container/heap.h"
+#include "base/container/list.h"
+#include "base/container/map.h"
 #include "rpc/rpc.h"
 
 #include <pthread.h>

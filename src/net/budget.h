@@ -3,7 +3,7 @@
  * Each thread has a fixed share of the node's budget. No field is atomic, and no thread
  * closes another thread's connections.
  *
- * Within a thread, usage is also counted for each tenant (queue/tenant.h). When a tenant needs
+ * Within a thread, usage is also counted for each tenant (queue/tenant/tenant.h). When a tenant needs
  * memory for a request or a large reply, its own usage counts in full, and that of the other
  * tenants counts by half. A single tenant can therefore use a whole budget, and half a budget is
  * then still available to the next tenant. All tenants together can use twice the budget. */
@@ -11,9 +11,9 @@
 #define HF_NET_BUDGET_H
 
 #include "base/blob.h"
-#include "base/list.h"
-#include "base/mailbox.h"
-#include "base/map.h"
+#include "base/container/list.h"
+#include "base/container/mailbox.h"
+#include "base/container/map.h"
 #include "net/timers.h"
 
 /* The RPC messages from the core that wait until a connection's socket accepts more

@@ -3,7 +3,7 @@
 #ifndef HF_NET_CONTROL_H
 #define HF_NET_CONTROL_H
 
-#include "base/mailbox.h"
+#include "base/container/mailbox.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -10,7 +10,7 @@
  * for hundreds of subscribers does not delay all other clients. */
 #include "net/deliver.h"
 
-#include "net/conn_steps.h"
+#include "net/conn/conn_steps.h"
 
 #include "base/log.h"
 #include "base/mem.h"

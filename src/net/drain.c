@@ -3,7 +3,7 @@
  * time. */
 #include "net/drain.h"
 
-#include "net/conn_steps.h"
+#include "net/conn/conn_steps.h"
 #include "net/listen.h"
 #include "net/route.h"
 

@@ -4,21 +4,21 @@ src_net_libnet_a_SOURCES = \
 	src/net/admission.c src/net/admission.h \
 	src/net/auth_log.c src/net/auth_log.h \
 	src/net/budget.c src/net/budget.h \
-	src/net/conn.c src/net/conn.h \
-	src/net/conn_copy.c \
-	src/net/conn_handshake.c \
-	src/net/conn_input_limit.c \
-	src/net/conn_output_limit.c \
-	src/net/conn_preauth.c \
-	src/net/conn_protocol.c \
-	src/net/conn_read.c \
-	src/net/conn_reserve.c \
-	src/net/conn_silence.c \
-	src/net/conn_state.c \
-	src/net/conn_steps.h \
-	src/net/conn_tenant.c \
-	src/net/conn_throttle.c \
-	src/net/conn_write.c \
+	src/net/conn/conn.c src/net/conn/conn.h \
+	src/net/conn/conn_copy.c \
+	src/net/conn/conn_handshake.c \
+	src/net/conn/conn_input_limit.c \
+	src/net/conn/conn_output_limit.c \
+	src/net/conn/conn_preauth.c \
+	src/net/conn/conn_protocol.c \
+	src/net/conn/conn_read.c \
+	src/net/conn/conn_reserve.c \
+	src/net/conn/conn_silence.c \
+	src/net/conn/conn_state.c \
+	src/net/conn/conn_steps.h \
+	src/net/conn/conn_tenant.c \
+	src/net/conn/conn_throttle.c \
+	src/net/conn/conn_write.c \
 	src/net/control.h \
 	src/net/deliver.c src/net/deliver.h \
 	src/net/drain.c src/net/drain.h \

@@ -9,7 +9,7 @@
 #define HF_NET_NET_H
 
 #include "base/limits.h"
-#include "base/mailbox.h"
+#include "base/container/mailbox.h"
 #include "base/topic_name.h"
 #include "protocol/protocol.h"
 #include "rpc/rpc.h"

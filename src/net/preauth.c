@@ -2,7 +2,7 @@
  * counted memory, so the memory limit also bounds the map. */
 #include "net/preauth.h"
 
-#include "base/list.h"
+#include "base/container/list.h"
 #include "base/mem.h"
 
 #include <assert.h>

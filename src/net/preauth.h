@@ -13,7 +13,7 @@
 #ifndef HF_NET_PREAUTH_H
 #define HF_NET_PREAUTH_H
 
-#include "base/map.h"
+#include "base/container/map.h"
 #include "rpc/rpc.h"
 
 #include <pthread.h>

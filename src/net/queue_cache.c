@@ -7,7 +7,7 @@
  * it when the cache line arrives, which a stronger order would not accelerate. */
 #include "net/queue_cache.h"
 
-#include "base/list.h"
+#include "base/container/list.h"
 #include "base/mem.h"
 
 #include <assert.h>

@@ -7,7 +7,7 @@
 #define HF_NET_QUEUE_CACHE_H
 
 #include "base/bytes.h"
-#include "base/map.h"
+#include "base/container/map.h"
 #include "net/net.h"
 
 #include <pthread.h>

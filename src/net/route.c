@@ -5,7 +5,7 @@
  * closed, so that the client can try another node. */
 #include "net/route.h"
 
-#include "net/conn.h"
+#include "net/conn/conn.h"
 
 static void
 stop_waiting(struct arrival *a)

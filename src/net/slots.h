@@ -6,8 +6,8 @@
 #ifndef HF_NET_SLOTS_H
 #define HF_NET_SLOTS_H
 
-#include "base/list.h"
-#include "base/map.h"
+#include "base/container/list.h"
+#include "base/container/map.h"
 #include "net/net.h"
 
 #include <pthread.h>

@@ -10,7 +10,7 @@
  * connections remain in the ready or drained list, the next poll does not block. */
 #include "net/thread.h"
 
-#include "net/conn_steps.h"
+#include "net/conn/conn_steps.h"
 #include "net/deliver.h"
 #include "net/drain.h"
 #include "net/route.h"

@@ -5,7 +5,7 @@
  * cheaper than updating the timer each time. */
 #include "net/timers.h"
 
-#include "base/list.h"
+#include "base/container/list.h"
 
 #include <assert.h>
 

@@ -6,7 +6,7 @@
 #ifndef HF_NET_TIMERS_H
 #define HF_NET_TIMERS_H
 
-#include "base/heap.h"
+#include "base/container/heap.h"
 
 #include <event2/event.h>
 #include <event2/event_struct.h>

@@ -3,8 +3,8 @@
 #ifndef HF_NET_WORKER_H
 #define HF_NET_WORKER_H
 
-#include "base/list.h"
-#include "base/map.h"
+#include "base/container/list.h"
+#include "base/container/map.h"
 #include "net/admission.h"
 #include "net/budget.h"
 #include "net/control.h"

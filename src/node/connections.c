@@ -2,7 +2,7 @@
  * thread, where admin commands, metrics and the log read them. */
 #include "node/parts.h"
 
-#include "broker/quota.h"
+#include "broker/tenant/quota.h"
 
 #define REPORT_MS 200
 

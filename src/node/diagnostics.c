@@ -5,13 +5,13 @@
  * records the depth history. */
 #include "node/diagnostics.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 #include "broker/work.h"
 #include "node/bootstrap.h"
 #include "node/certificates.h"
 #include "node/members.h"
 #include "node/parts.h"
-#include "queue/dedup.h"
+#include "queue/message/dedup.h"
 #include "replica/clock.h"
 #include "replica/storage.h"
 

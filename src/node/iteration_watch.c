@@ -2,7 +2,7 @@
 #include "node/iteration_watch.h"
 
 #include "base/minmax.h"
-#include "broker/quota.h"
+#include "broker/tenant/quota.h"
 #include "broker/work.h"
 #include "node/node.h"
 

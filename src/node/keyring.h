@@ -2,7 +2,7 @@
 #ifndef HF_NODE_KEYRING_H
 #define HF_NODE_KEYRING_H
 
-#include "broker/access.h"
+#include "broker/tenant/access.h"
 
 #include <pthread.h>
 

@@ -3,7 +3,7 @@
 #include "node/members.h"
 
 #include "cluster/frame.h"
-#include "queue/format_version.h"
+#include "queue/record/format_version.h"
 #include "raft/bootstrap.h"
 #include "raft/members.h"
 #include "raft/rlog.h"

@@ -28,7 +28,7 @@ node_queue_settings(const struct node *n, enum queue_tier tier, uint64_t *ret_se
     for (unsigned i = 0; i < SETTING_COUNT; i++)
         if (n->config->has_setting[i])
             ret_settings[i] = n->config->settings[i];
-    /* A default delivery limit follows an explicit max-retries (broker/retry.h). */
+    /* A default delivery limit follows an explicit max-retries (broker/delivery/retry.h). */
     if (n->config->has_setting[SETTING_MAX_RETRIES] &&
         ret_settings[SETTING_MAX_DELIVERIES] == 0 &&
         ret_settings[SETTING_EXHAUST_ON] == EXHAUST_ON_FAILURE)

@@ -3,7 +3,7 @@
 #include "node/queue_cache.h"
 
 #include "base/mem.h"
-#include "queue/tenant.h"
+#include "queue/tenant/tenant.h"
 
 #include <string.h>
 

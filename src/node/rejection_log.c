@@ -1,12 +1,12 @@
-/* Logs the publishes that the broker has rejected (broker/rejections.h), and the
- * quotas that tenants have exceeded (broker/quota.h).
+/* Logs the publishes that the broker has rejected (broker/publish/rejections.h), and the
+ * quotas that tenants have exceeded (broker/tenant/quota.h).
  *
  * The first rejection after a quiet period is logged within a second. Later ones are summed up for
  * LOG_EVERY_MS, so clients can cause at most REJECTION_ROWS + 1 lines of each kind in that time. */
 #include "node/parts.h"
 
-#include "broker/quota.h"
-#include "broker/rejections.h"
+#include "broker/tenant/quota.h"
+#include "broker/publish/rejections.h"
 
 #include <inttypes.h>
 

@@ -3,11 +3,11 @@
 #include "offline/data.h"
 
 #include "base/exit_code.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "offline/data_archive.h"
 #include "offline/data_backlog.h"
 #include "offline/log_trial.h"
-#include "queue/salvage.h"
+#include "queue/record/salvage.h"
 #include "raft/offline/check.h"
 
 #include <errno.h>

@@ -4,7 +4,7 @@
 
 #include "offline/data_archive.h"
 #include "offline/log_trial.h"
-#include "queue/backlog.h"
+#include "queue/backlog/backlog.h"
 #include "store/disk/dir.h"
 #include "store/listing.h"
 

@@ -10,7 +10,7 @@
 #include "base/exit_code.h"
 #include "offline/data.h"
 #include "offline/log_trial.h"
-#include "queue/record_skip.h"
+#include "queue/record/record_skip.h"
 #include "raft/members.h"
 
 #include <inttypes.h>

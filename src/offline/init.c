@@ -2,7 +2,7 @@
 #include "offline/init.h"
 
 #include "base/exit_code.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "offline/data.h"
 #include "raft/disk/disk.h"
 #include "raft/members.h"

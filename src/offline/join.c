@@ -5,9 +5,9 @@
 
 #include "base/exit_code.h"
 #include "base/file.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "offline/data.h"
 #include "offline/init.h"
 #include "raft/disk/disk.h"

@@ -4,9 +4,9 @@
 #include "base/assert_hook.h"
 #include "base/mem.h"
 #include "base/now.h"
-#include "queue/format_version.h"
-#include "queue/record_skip.h"
-#include "queue/snapshot_write.h"
+#include "queue/record/format_version.h"
+#include "queue/record/record_skip.h"
+#include "queue/snapshot/snapshot_write.h"
 #include "raft/disk/snapshot_read.h"
 
 #include <errno.h>
@@ -160,7 +160,7 @@ describe(const struct state *s,
 
 /* Called before each record is applied. Marks the record as skipped if something that
  * it refers to, such as its queue, is missing. Also replaces an already skipped publish
- * to a topic with a placeholder (queue/topic.h). That happens here because it needs the
+ * to a topic with a placeholder (queue/topic/topic.h). That happens here because it needs the
  * state directly before the record. */
 static void
 before_record_cb(void *ctx, const struct entry_reader *next)

@@ -13,7 +13,7 @@
 #ifndef HF_OFFLINE_LOG_TRIAL_H
 #define HF_OFFLINE_LOG_TRIAL_H
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/topic_name.h"
 #include "queue/state.h"
 #include "raft/offline/entries.h"

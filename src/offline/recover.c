@@ -5,10 +5,10 @@
 
 #include "base/crc32c.h"
 #include "base/exit_code.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "offline/data.h"
 #include "offline/data_backlog.h"
-#include "queue/salvage.h"
+#include "queue/record/salvage.h"
 #include "raft/disk/disk.h"
 #include "raft/members.h"
 #include "raft/rlog.h"

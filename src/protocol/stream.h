@@ -116,7 +116,7 @@ struct stream {
      * thread when the connection ends, as it does for each login. */
     bool has_sent_transaction;
     /* If not 0, the connection is closed when the client has sent nothing for this long
-     * (net/conn_silence.c). The protocol sets it together with is_authenticated. */
+     * (net/conn/conn_silence.c). The protocol sets it together with is_authenticated. */
     uint32_t consumer_timeout_secs;
     /* The time of the next tick(), or UINT64_MAX for none. tick() runs at the end of
      * the event loop iteration in which this time is reached. */
@@ -202,7 +202,7 @@ stream_count_reply(struct stream *s, size_t size, size_t expected)
 }
 
 /* Sends a request to the broker as soon as reply_bytes can be reserved in the output
- * budget (net/conn_reserve.c). Takes ownership of `request`.
+ * budget (net/conn/conn_reserve.c). Takes ownership of `request`.
  *
  * stream_may_request() is false until s->large_reply_bytes is reset to 0. For a struct
  * request, stream_count_reply() resets it when the reply arrives. For a struct

@@ -10,11 +10,11 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
-#include "queue/backlog_internal.h"
+#include "queue/backlog/backlog_internal.h"
 #include "queue/index.h"
 #include "queue/stats_history.h"
-#include "queue/subscription.h"
-#include "queue/tenant.h"
+#include "queue/topic/subscription.h"
+#include "queue/tenant/tenant.h"
 #include "queue/undo_records.h"
 #include "queue/work_steps.h"
 

@@ -4,9 +4,9 @@
 #include "queue/events.h"
 
 #include "base/mem.h"
-#include "queue/digest.h"
-#include "queue/record_check.h"
-#include "queue/snapshot_write.h"
+#include "queue/snapshot/digest.h"
+#include "queue/record/record_check.h"
+#include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>

@@ -3,16 +3,16 @@
 #include "queue/import.h"
 
 #include "base/topic_name.h"
-#include "queue/backlog_internal.h"
-#include "queue/dedup.h"
-#include "queue/format_version.h"
-#include "queue/ledger.h"
+#include "queue/backlog/backlog_internal.h"
+#include "queue/message/dedup.h"
+#include "queue/record/format_version.h"
+#include "queue/message/ledger.h"
 #include "queue/metadata.h"
-#include "queue/producer.h"
-#include "queue/record_check.h"
-#include "queue/subscription.h"
+#include "queue/message/producer.h"
+#include "queue/record/record_check.h"
+#include "queue/topic/subscription.h"
 #include "queue/task.h"
-#include "queue/tenant.h"
+#include "queue/tenant/tenant.h"
 
 #include <assert.h>
 

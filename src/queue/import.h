@@ -1,5 +1,5 @@
 /* Defines the import stream, which carries one queue or topic into a running cluster.
- * backup/export.h produces the stream, and broker/import.h consumes it.
+ * backup/export.h produces the stream, and broker/admin/import.h consumes it.
  *
  * The stream is a sequence of frames, each with a u8 type, the u32 size of its contents, and
  * those contents. The first frame is the header. A frame refers to other queues by name, because
@@ -9,7 +9,7 @@
 #ifndef HF_QUEUE_IMPORT_H
 #define HF_QUEUE_IMPORT_H
 
-#include "queue/stored_message.h"
+#include "queue/backlog/stored_message.h"
 
 #define IMPORT_FRAME_HEADER_BYTES 5
 /* The maximum size of a frame's contents. The record for such a frame fits in a log entry. */
@@ -23,7 +23,7 @@ enum import_frame_type {
     IMPORT_MESSAGE = 2,  /* A waiting message or a dead letter. */
     IMPORT_PRODUCER = 3, /* A producer without its in-flight window. */
     /* Data for recognizing a retried publish. It is a deduplication id, or one of a
-     * producer's recent sequence numbers (queue/producer.h). */
+     * producer's recent sequence numbers (queue/message/producer.h). */
     IMPORT_PUBLISHED = 4,
     IMPORT_POSITION = 5, /* The topic's next sequence number and its times. */
     IMPORT_ARCHIVED = 6, /* The next message in the topic's archive. */
@@ -68,7 +68,7 @@ struct import_header {
      * be identical byte for byte. */
     struct slice source;
     uint64_t origin_ms; /* For a topic, see struct import_topic. */
-    /* 2 for a dedicated queue (queue/subscription.h), whose NAME.dlq is then the second element
+    /* 2 for a dedicated queue (queue/topic/subscription.h), whose NAME.dlq is then the second element
      * of `queues`. Otherwise 1. */
     uint8_t count;
     struct import_queue queues[2];

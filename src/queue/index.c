@@ -14,18 +14,18 @@
 #include "queue/index.h"
 
 #include "base/mem.h"
-#include "queue/backlog_internal.h"
-#include "queue/dedup.h"
-#include "queue/keys.h"
-#include "queue/leased.h"
+#include "queue/backlog/backlog_internal.h"
+#include "queue/message/dedup.h"
+#include "queue/message/keys.h"
+#include "queue/message/leased.h"
 #include "queue/metadata.h"
-#include "queue/producer.h"
-#include "queue/shared.h"
+#include "queue/message/producer.h"
+#include "queue/topic/shared.h"
 #include "queue/stats_history.h"
-#include "queue/subscription.h"
-#include "queue/tenant.h"
-#include "queue/topic.h"
-#include "queue/waiting.h"
+#include "queue/topic/subscription.h"
+#include "queue/tenant/tenant.h"
+#include "queue/topic/topic.h"
+#include "queue/message/waiting.h"
 
 #include <assert.h>
 #include <string.h>

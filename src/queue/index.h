@@ -8,7 +8,7 @@
 #ifndef HF_QUEUE_INDEX_H
 #define HF_QUEUE_INDEX_H
 
-#include "queue/leased.h"
+#include "queue/message/leased.h"
 #include "queue/state.h"
 
 /* A message's position: its queue, state, delivery order and all other fields that a
@@ -27,7 +27,7 @@ struct message_position {
     uint32_t deliveries;
     enum message_state state;
     uint8_t dead_reason;
-    /* The next two fields describe the change for the ledger (queue/ledger.h). */
+    /* The next two fields describe the change for the ledger (queue/message/ledger.h). */
     uint8_t removal;   /* For MESSAGE_NONE, an enum removal_reason. */
     bool is_uncounted; /* True if the queue also holds the message in another form. */
 };

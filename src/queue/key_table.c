@@ -6,7 +6,7 @@
  * of the front. */
 #include "queue/key_table.h"
 
-#include "queue/digest.h"
+#include "queue/snapshot/digest.h"
 #include "queue/work_steps.h"
 
 #include <stdlib.h>

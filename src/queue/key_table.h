@@ -1,4 +1,4 @@
-/* Lists the message keys of a delay segment (queue/backlog.h), so that the segment holds back only
+/* Lists the message keys of a delay segment (queue/backlog/backlog.h), so that the segment holds back only
  * later messages with those keys.
  *
  * A key table is an immutable blob with one row for each message of the file that has a key. The
@@ -8,7 +8,7 @@
 #ifndef HF_QUEUE_KEY_TABLE_H
 #define HF_QUEUE_KEY_TABLE_H
 
-#include "queue/backlog.h"
+#include "queue/backlog/backlog.h"
 
 /* Returns the hash of a message key, which is the same on all nodes. */
 uint64_t key_table_hash(struct slice key);

@@ -1,8 +1,8 @@
 /* Validates, replaces and loads the metadata of queues and topics. */
 #include "queue/metadata.h"
 
-#include "base/text.h"
-#include "queue/tenant.h"
+#include "base/text/text.h"
+#include "queue/tenant/tenant.h"
 #include "queue/undo_records.h"
 
 bool

@@ -12,7 +12,7 @@
  *   ...  value, in UTF-8
  *
  * An encoded list of changes is a sequence of entries in any order, each preceded by one byte
- * with its enum metadata_change. broker/metadata.h applies such a list to a map.
+ * with its enum metadata_change. broker/admin/metadata.h applies such a list to a map.
  *
  * This header contains only plain data and inline functions, so src/rpc and the protocols may
  * include it. Any thread may call the functions. */
@@ -42,7 +42,7 @@
 /* A topic that an AMQP link has created on first use has this attribute. Only such a topic is
  * deleted after delete-unused-secs. */
 #define METADATA_AUTO_CREATED     "autoCreated"
-/* A queue whose dead-letter-queue has a grantor (broker/grants.h) has one of these two attributes,
+/* A queue whose dead-letter-queue has a grantor (broker/tenant/grants.h) has one of these two attributes,
  * with the grantor as its value. Only the broker sets them, and it may exceed METADATA_BYTES by
  * METADATA_GRANT_BYTES to do so. */
 #define METADATA_GRANTOR          "deadLetterGrantor"

@@ -8,10 +8,10 @@
 
 #include "base/blob.h"
 #include "base/limits.h"
-#include "base/list.h"
-#include "base/map.h"
-#include "base/tree.h"
-#include "queue/record.h"
+#include "base/container/list.h"
+#include "base/container/map.h"
+#include "base/container/tree.h"
+#include "queue/record/record.h"
 
 struct dedup;
 struct stats_history;
@@ -53,10 +53,10 @@ struct delivery_info {
     uint16_t retries;
     /* True if the message is leased, and an earlier message with the same ordered key has
      * failed during this lease. If the lease ends without a delete, the delivery does not
-     * count (queue/requeue.c). In a waiting message, true if its last lease was not counted
+     * count (queue/message/requeue.c). In a waiting message, true if its last lease was not counted
      * because it seemed to have reached no client. */
     bool is_blocked;
-    /* The number of deliveries that were lost with their consumer (broker/isolation.h), up to
+    /* The number of deliveries that were lost with their consumer (broker/delivery/isolation.h), up to
      * UINT8_MAX. A loss is shared if the consumer had other messages too. Both counts restart
      * at 0 when a consumer returns the message, in a dead-letter queue and after a redrive. */
     uint8_t shared_losses;
@@ -105,15 +105,15 @@ struct message {
          * connection, or 0 if the message has not been sent on that connection. */
         uint64_t sent_seq;
         /* For MESSAGE_LEASED, the number of the consumer that has the lease
-         * (broker/poller.h), or 0 if it is unknown. */
+         * (broker/api/poller.h), or 0 if it is unknown. */
         uint64_t poller;
     };
     /* The body, message key, attributes and envelope, in that order. */
     struct blob *body;
     /* The message's requeues, dead-letterings and other events
-     * (queue/message_history.h), or NULL if it has none. */
+     * (queue/message/message_history.h), or NULL if it has none. */
     struct msg_history *history;
-    /* The group of messages that have the same message key (queue/keys.h), or NULL. */
+    /* The group of messages that have the same message key (queue/message/keys.h), or NULL. */
     struct message_key_group *key;
     uint32_t deliveries; /* The number of times that the message was delivered. */
     /* The memory that is accounted to `history`, including its failure reason. */
@@ -177,7 +177,7 @@ struct session {
     void *leader;
 };
 
-/* A queue's counters. They include the messages that are paged out (queue/backlog.h). */
+/* A queue's counters. They include the messages that are paged out (queue/backlog/backlog.h). */
 struct queue_counts {
     uint64_t messages; /* All messages, including dead letters. */
     /* Messages that are leased or unacknowledged, including those of disconnected
@@ -193,7 +193,7 @@ struct queue_counts {
     uint64_t memory_bytes;
     uint64_t volatile_bytes; /* The portion of memory_bytes that has durability 0. */
     /* The portion of memory_bytes that is resident topic message data, which the
-     * subscriptions of a topic share (queue/shared.h). */
+     * subscriptions of a topic share (queue/topic/shared.h). */
     uint64_t shared_bytes;
     uint64_t paged;      /* Messages that are paged out, including dead letters. */
     uint64_t paged_dead; /* Dead letters that are paged out. */
@@ -204,7 +204,7 @@ struct queue_counts {
     uint64_t saved_sessions;
 };
 
-/* The reasons for which a publish is rejected (broker/rejections.h). */
+/* The reasons for which a publish is rejected (broker/publish/rejections.h). */
 enum rejection_reason {
     REJECTED_MAX_MESSAGES,
     REJECTED_QUEUE_MEMORY,
@@ -271,7 +271,7 @@ struct queue {
     /* The stored name, which starts with TOPIC_NAME_PREFIX for a topic (base/topic_name.h). */
     char name[STORED_NAME_BYTES + 1];
     /* A reference to the queue's owner, or to a tenant of its own if it has no owner
-     * (queue/tenant.h). It is never NULL and never changes. */
+     * (queue/tenant/tenant.h). It is never NULL and never changes. */
     struct tenant *tenant;
     uint64_t created_ms;
     uint64_t changed_ms; /* The time of the last settings change. */
@@ -291,15 +291,15 @@ struct queue {
     struct map by_id;
     struct tree messages; /* Waiting and in-flight messages by id. */
     struct tree dead;     /* Dead letters by id. */
-    struct tree waiting;  /* Waiting messages in delivery order (queue/waiting.h). */
+    struct tree waiting;  /* Waiting messages in delivery order (queue/message/waiting.h). */
     /* Leader only. Collects the positions at which messages become deliverable, for consumers that
-     * search the queue (queue/waiting.h). May be NULL. */
+     * search the queue (queue/message/waiting.h). May be NULL. */
     struct waiting_changes *waiting_changes;
-    /* Leased messages by the end of their lease (queue/leased.h). */
+    /* Leased messages by the end of their lease (queue/message/leased.h). */
     struct tree leased;
-    struct keys *keys; /* The index of message keys (queue/keys.h). May be NULL. */
+    struct keys *keys; /* The index of message keys (queue/message/keys.h). May be NULL. */
     /* The manifest of the segments that contain the queue's paged-out messages
-     * (queue/backlog.h). `segments` is ordered by id, and `streams` by stream and then
+     * (queue/backlog/backlog.h). `segments` is ordered by id, and `streams` by stream and then
      * by each segment's first remaining message. */
     struct tree segments;
     struct tree streams;
@@ -307,18 +307,18 @@ struct queue {
         stats_segments;   /* The statistics segments by id, which is oldest first. */
     uint64_t stats_bytes; /* The total size of their files. */
     struct tree session_order; /* Sessions by number. */
-    struct map dedups; /* The deduplication ids of recent publishes (queue/dedup.h). */
+    struct map dedups; /* The deduplication ids of recent publishes (queue/message/dedup.h). */
     struct tree dedup_order;
-    struct tree producers;    /* The producers by number (queue/producer.h). */
+    struct tree producers;    /* The producers by number (queue/message/producer.h). */
     uint64_t producers_bytes; /* The memory that is accounted to the producers. */
     /* The running and recent redrives, moves and replays (queue/task.h). May be
      * NULL. */
     struct task_list *tasks;
     struct topic *topic; /* NULL unless this is a topic. */
-    /* The number of subscriptions that deliver to this queue (queue/subscription.h). */
+    /* The number of subscriptions that deliver to this queue (queue/topic/subscription.h). */
     uint32_t subscription_count;
     /* True if this is a dedicated queue, which was created together with a subscription and
-     * its own dead-letter queue NAME.dlq (queue/subscription.h). It never changes. */
+     * its own dead-letter queue NAME.dlq (queue/topic/subscription.h). It never changes. */
     bool is_dedicated;
     struct daily_tasks daily_tasks;
     /* The next value for message.order, which breaks ties in the delivery order. It
@@ -329,7 +329,7 @@ struct queue {
      * queue_may_have_moved(). Not replicated. */
     struct uuid max_moved_id;
     struct queue_counts counts;
-    struct ledger ledger;          /* See queue/ledger.h. */
+    struct ledger ledger;          /* See queue/message/ledger.h. */
     struct ledger volatile_ledger; /* For durability 0. Not replicated. */
     struct notified notified;
     /* Points to the total message memory of all queues, state->messages_bytes. */
@@ -353,7 +353,7 @@ struct queue {
     void *leader;
 };
 
-/* Returns true if an import (broker/import.h) has created the queue and has not yet finished. */
+/* Returns true if an import (broker/admin/import.h) has created the queue and has not yet finished. */
 bool queue_is_importing(const struct queue *q);
 
 /* Returns the body, borrowed from the message. */
@@ -381,7 +381,7 @@ message_cost_bytes(const struct message *m)
     return (uint64_t)m->body->size + m->history_bytes + MESSAGE_COST_BYTES;
 }
 
-/* The most memory that the history of a message can use (queue/message_history.h). */
+/* The most memory that the history of a message can use (queue/message/message_history.h). */
 #define MESSAGE_HISTORY_MAX_BYTES 816
 
 /* Returns by how many bytes the history of a resident message can still grow. */
@@ -400,7 +400,7 @@ message_max_cost_bytes(uint64_t blob_bytes, bool is_durable)
 }
 
 /* Returns how many of the message's bytes are shared with its copies in other
- * subscriptions (queue/shared.h). Returns 0 unless it is a topic message. */
+ * subscriptions (queue/topic/shared.h). Returns 0 unless it is a topic message. */
 static inline uint64_t
 message_shared_bytes(const struct message *m)
 {
@@ -408,7 +408,7 @@ message_shared_bytes(const struct message *m)
 }
 
 /* Returns true if neither clients nor the leader's timers may change the queue's messages
- * (broker/fence.h), because the queue is moving or is being imported. */
+ * (broker/admin/fence.h), because the queue is moving or is being imported. */
 static inline bool
 queue_is_fenced(const struct queue *q)
 {

@@ -61,7 +61,7 @@ void message_redrive(struct state *s,
                      struct queue *to,
                      uint64_t order,
                      uint64_t now_ms);
-/* Removes a message in any state, and counts it in its queue's ledger (queue/ledger.h). The caller
+/* Removes a message in any state, and counts it in its queue's ledger (queue/message/ledger.h). The caller
  * must not access m afterwards. */
 void message_remove(struct state *s, struct message *m, enum removal_reason reason);
 /* Replaces a durability-0 message with the waiting, durable message that `publish` describes, and
@@ -75,7 +75,7 @@ void message_to_dlq(struct state *s,
                     enum dead_reason reason,
                     uint64_t now_ms);
 
-/* --- Failed deliveries (queue/requeue.c) --- */
+/* --- Failed deliveries (queue/message/requeue.c) --- */
 
 /* Says whether a message is to blame for a delivery that ended without an ack. This
  * decides whether the message can be dead-lettered. */

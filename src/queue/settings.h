@@ -105,7 +105,7 @@ enum exhaust_on {
     /* When the message would next be delivered, as in SQS. It waits in its queue until then, so
      * a slow consumer can still delete it. */
     EXHAUST_ON_DELIVERY,
-    /* Like EXHAUST_ON_FAILURE, but max-deliveries is only a default (broker/retry.h). */
+    /* Like EXHAUST_ON_FAILURE, but max-deliveries is only a default (broker/delivery/retry.h). */
     EXHAUST_ON_AUTO,
 };
 
@@ -115,7 +115,7 @@ enum dead_letter_policy {
     POLICY_DISCARD,
 };
 
-/* The effect of message keys on delivery (queue/keys.h). */
+/* The effect of message keys on delivery (queue/message/keys.h). */
 enum key_mode {
     KEY_MODE_NONE,
     KEY_MODE_ORDERED,

@@ -19,7 +19,7 @@
  * follower that takes over keeps the messages (state_accept_transfer()). The others
  * drop them at the first record that is not part of the transfer.
  *
- * Waiting messages and dead letters can be paged out to files (queue/backlog.h). The state
+ * Waiting messages and dead letters can be paged out to files (queue/backlog/backlog.h). The state
  * then has only a manifest of those files, and I1 to I3 apply to the resident messages.
  *
  * Invariants, which state_check() verifies:
@@ -27,14 +27,14 @@
  *   I1 A message is in exactly one state: waiting, unacknowledged in one session of
  *      its queue, leased, or dead. A delayed message is a waiting message whose
  *      ready time is in the future.
- *   I2 Waiting messages are in q->waiting (queue/waiting.h), unacknowledged messages
+ *   I2 Waiting messages are in q->waiting (queue/message/waiting.h), unacknowledged messages
  *      are in their session's list in delivery order, and leased messages are in
- *      q->leased (queue/leased.h). All of them are also in q->messages. Dead letters
+ *      q->leased (queue/message/leased.h). All of them are also in q->messages. Dead letters
  *      are in q->dead. Both trees are ordered by id.
  *   I3 Every message is in q->by_id. Every session is in q->session_order and
  *      q->by_session, and in q->by_prev if it has a previous id.
  *   I4 The counters of a queue match its resident messages and its segments, and its
- *      ledger is balanced (queue/ledger.h).
+ *      ledger is balanced (queue/message/ledger.h).
  *   I5 A saved (resumable) session has no connection. The order numbers of messages
  *      are below q->next_order, and session numbers are below q->next_session. The
  *      unacked_order of a session's durable messages is below its next_unacked.
@@ -81,10 +81,10 @@ struct state {
     struct tree names; /* The queues, ordered by name. */
     /* The queues that have a dead-letter queue, ordered by its number and then by their own. */
     struct tree dead_sources;
-    struct tree access; /* The access keys (queue/access.h). */
+    struct tree access; /* The access keys (queue/tenant/access.h). */
     struct map access_by_number;
     uint32_t next_key;   /* The number for the next new access key. */
-    struct list tenants; /* All tenants (queue/tenant.h), in no particular order. */
+    struct list tenants; /* All tenants (queue/tenant/tenant.h), in no particular order. */
     struct map tenants_by_id;
     struct tenant *anonymous; /* The tenant of anonymous AMQP clients. */
     struct message_pool pool;
@@ -92,11 +92,11 @@ struct state {
     uint32_t subscriber_count; /* The JMS subscribers of all topics. */
     /* The number of queues that were deleted but are still referenced. */
     uint32_t deleted_queues;
-    struct accounts accounts; /* What each tenant has stored (queue/account.h). */
+    struct accounts accounts; /* What each tenant has stored (queue/tenant/account.h). */
     /* The memory that the resident messages of all queues use, except for the topic message data
      * that shared_bytes counts. */
     uint64_t messages_bytes;
-    /* The size of the topic message data that subscriptions share (queue/shared.h).
+    /* The size of the topic message data that subscriptions share (queue/topic/shared.h).
      * Each message counts once. */
     uint64_t shared_bytes;
     uint64_t backlog_segments; /* The number of segments with messages. */
@@ -115,7 +115,7 @@ struct state {
     uint64_t producers_bytes;     /* The memory accounted to those producers. */
     /* The size of the metadata of all queues. A deleted queue counts until it is freed. */
     uint64_t metadata_bytes;
-    uint32_t format_version; /* See queue/format_version.h. */
+    uint32_t format_version; /* See queue/record/format_version.h. */
     uint64_t next_queue;     /* The number for the next new queue. */
     /* A counter that shows when the network threads' cache of queues is outdated. It
      * increases when queues, settings or credentials change, including by a rollback.
@@ -147,7 +147,7 @@ struct state {
     void (*logged_replies_cb)(void *ctx,
                               const struct record_logged_replies *logged_replies);
     void *logged_replies_ctx;
-    /* Called in log order for each committed change of a segment file (queue/backlog.h). A
+    /* Called in log order for each committed change of a segment file (queue/backlog/backlog.h). A
      * follower calls it while it applies the record, and the leader calls it when the record
      * commits. It must not change the state. May be NULL. */
     void (*backlog_cb)(void *ctx, const struct backlog_change *change);
@@ -227,7 +227,7 @@ struct queue *state_topic_by_name(const struct state *s, struct slice name);
 struct queue *state_queue_or_topic(const struct state *s, struct slice name);
 /* Returns the queue to which the dead letters of q move, or NULL if they stay in q. */
 struct queue *queue_dead_target(const struct state *s, const struct queue *q);
-/* Returns true if q must not move dead letters to its dead-letter queue (broker/grants.h). */
+/* Returns true if q must not move dead letters to its dead-letter queue (broker/tenant/grants.h). */
 bool queue_dead_target_is_suspended(const struct queue *q);
 /* Returns the number of dead letters in q plus the number of all messages in its
  * dead-letter queue. */

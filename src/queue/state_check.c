@@ -2,17 +2,17 @@
  * The check traverses all objects and recomputes every counter. */
 #include "queue/state.h"
 
-#include "queue/backlog.h"
-#include "queue/backlog_internal.h"
-#include "queue/dedup.h"
-#include "queue/keys.h"
-#include "queue/leased.h"
-#include "queue/ledger.h"
-#include "queue/producer.h"
+#include "queue/backlog/backlog.h"
+#include "queue/backlog/backlog_internal.h"
+#include "queue/message/dedup.h"
+#include "queue/message/keys.h"
+#include "queue/message/leased.h"
+#include "queue/message/ledger.h"
+#include "queue/message/producer.h"
 #include "queue/stats_history.h"
-#include "queue/subscription.h"
-#include "queue/topic.h"
-#include "queue/waiting.h"
+#include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
+#include "queue/message/waiting.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  *
  * Rows are appended in time order, and each is encoded as its difference from the previous
  * row. A STATS_SEAL record moves the rows of both of a queue's histories into one block of a
- * statistics segment (queue/backlog.h). Each history keeps its last row, so the next block
+ * statistics segment (queue/backlog/backlog.h). Each history keeps its last row, so the next block
  * begins with a repetition of that row. A block can therefore be interpreted on its own, and a
  * reader can tell if rows are missing before it. This module does no I/O. */
 #ifndef HF_QUEUE_STATS_HISTORY_H

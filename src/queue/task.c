@@ -3,11 +3,11 @@
 #include "queue/task.h"
 
 #include "base/mem.h"
-#include "queue/bulk.h"
-#include "queue/digest.h"
-#include "queue/message_history.h"
-#include "queue/record_check.h"
-#include "queue/snapshot_write.h"
+#include "queue/message/bulk.h"
+#include "queue/snapshot/digest.h"
+#include "queue/message/message_history.h"
+#include "queue/record/record_check.h"
+#include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -145,7 +145,7 @@ task_set(struct state *s, struct queue *q, const struct queue_task *task)
     tasks->count = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct queue_task *stored = &q->tasks->all[i];
-        /* The import that created the queue has its bookmarks (broker/import_position.h). */
+        /* The import that created the queue has its bookmarks (broker/admin/import_position.h). */
         bool is_kept = i == 0 && stored->kind == TASK_IMPORT;
         if (needs_eviction && stored->state != TASK_RUNNING && !is_kept)
             needs_eviction = false;

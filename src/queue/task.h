@@ -9,7 +9,7 @@
  * or lost in a move. The state stores a task's selection rule but not the leader's scan
  * position. A moved message no longer matches the rule even if it returns, so a new
  * leader can restart the scan from the beginning. A replay has a cursor instead, and
- * its steps are FEED records (queue/subscription.h).
+ * its steps are FEED records (queue/topic/subscription.h).
  *
  * A queue has at most one running task of each kind, and retains at most TASKS_RETAINED
  * tasks in total. */

@@ -7,11 +7,11 @@
 #ifndef HF_QUEUE_UNDO_RECORDS_H
 #define HF_QUEUE_UNDO_RECORDS_H
 
-#include "queue/access.h"
-#include "queue/dedup.h"
+#include "queue/tenant/access.h"
+#include "queue/message/dedup.h"
 #include "queue/index.h"
-#include "queue/message_history.h"
-#include "queue/producer.h"
+#include "queue/message/message_history.h"
+#include "queue/message/producer.h"
 #include "queue/undo.h"
 
 enum undo_kind {

@@ -2,7 +2,7 @@
 #include "replica/archiving.h"
 
 #include "base/mem.h"
-#include "broker/disk_space.h"
+#include "broker/tenant/disk_space.h"
 #include "replica/internal.h"
 #include "store/listing.h"
 

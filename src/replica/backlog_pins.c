@@ -1,7 +1,7 @@
 /* Keeps the list of pins and of the deletions that they postpone. */
 #include "replica/backlog_pins.h"
 
-#include "queue/topic.h"
+#include "queue/topic/topic.h"
 #include "replica/internal.h"
 #include "store/listing.h"
 

@@ -16,7 +16,7 @@
 #ifndef HF_REPLICA_BACKLOG_PINS_H
 #define HF_REPLICA_BACKLOG_PINS_H
 
-#include "base/list.h"
+#include "base/container/list.h"
 #include "store/job.h"
 
 struct replica;

@@ -2,7 +2,7 @@
  * from the leader, and waits until the backlog store has fetched and synced them. */
 #include "replica/catch_up.h"
 
-#include "queue/record.h"
+#include "queue/record/record.h"
 #include "replica/internal.h"
 #include "store/listing.h"
 

@@ -29,7 +29,7 @@
 #ifndef HF_REPLICA_CATCH_UP_H
 #define HF_REPLICA_CATCH_UP_H
 
-#include "queue/snapshot_scan.h"
+#include "queue/snapshot/snapshot_scan.h"
 #include "store/job.h"
 
 struct replica;

@@ -1,7 +1,7 @@
 /* The cluster clock. clock.h describes the algorithm and the frame. */
 #include "replica/clock.h"
 
-#include "queue/record.h" /* RECORD_TIME_LIMIT */
+#include "queue/record/record.h" /* RECORD_TIME_LIMIT */
 
 #include <stdlib.h>
 

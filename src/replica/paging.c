@@ -1,8 +1,8 @@
 /* Implements the parts of the backlog store that run on the core thread. */
 #include "replica/paging.h"
 
-#include "broker/paging.h"
-#include "queue/backlog.h"
+#include "broker/backlog/paging.h"
+#include "queue/backlog/backlog.h"
 #include "replica/internal.h"
 #include "store/listing.h"
 

@@ -1,5 +1,5 @@
 /* Supplies the backlog store (replica/storage.h) with the committed appends and removals that
- * result from paging (queue/backlog.h).
+ * result from paging (queue/backlog/backlog.h).
  *
  * Unlike the archive store, the backlog store never counts the peers' copies as a
  * substitute for its own. A snapshot finishes only when all earlier appends are synced,

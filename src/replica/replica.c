@@ -8,7 +8,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "broker/work.h"
-#include "queue/format_version.h"
+#include "queue/record/format_version.h"
 #include "queue/undo.h"
 #include "replica/internal.h"
 

@@ -3,8 +3,8 @@
 #ifndef HF_REPLICA_SNAPSHOT_H
 #define HF_REPLICA_SNAPSHOT_H
 
-#include "queue/format_version.h"
-#include "queue/snapshot_write.h"
+#include "queue/record/format_version.h"
+#include "queue/snapshot/snapshot_write.h"
 #include "raft/rlog.h"
 
 struct snapshotter {

@@ -1,8 +1,8 @@
 /* Tells the broker how much disk space a majority of the voters has, based on the reports of
- * their segment stores. The broker divides that space (broker/disk_space.h). */
+ * their segment stores. The broker divides that space (broker/tenant/disk_space.h). */
 #include "base/minmax.h"
-#include "broker/disk_space.h"
-#include "queue/backlog.h"
+#include "broker/tenant/disk_space.h"
+#include "queue/backlog/backlog.h"
 #include "replica/internal.h"
 #include "store/listing.h"
 

@@ -2,7 +2,7 @@
 #include "replica/storage.h"
 
 #include "base/mem.h"
-#include "queue/backlog.h"
+#include "queue/backlog/backlog.h"
 #include "replica/internal.h"
 #include "store/frame.h"
 #include "store/listing.h"

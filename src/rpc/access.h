@@ -17,7 +17,7 @@
 #include "base/bytes.h"
 #include "base/limits.h"
 #include "base/topic_name.h"
-#include "queue/record_fields.h"
+#include "queue/record/record_fields.h"
 
 #include <stdatomic.h>
 

@@ -80,7 +80,7 @@ enum api_flag {
      * count as deliveries. This is the only API request without a reply. */
     API_UNDELIVERED = 1 << 4,
     /* For DELETE. If set, the receipt handle of an expired lease or of an earlier
-     * delivery also deletes the message. broker/api_settle.c lists the exceptions. */
+     * delivery also deletes the message. broker/api/api_settle.c lists the exceptions. */
     API_ACCEPTS_OLD_HANDLE = 1 << 5,
 };
 
@@ -183,7 +183,7 @@ struct api_request {
     uint32_t wait_secs;
     uint32_t lease_secs;
     /* A hash of the client's id for this RECEIVE request, or 0. A repeated request with the same
-     * hash gets the same messages and handles (broker/attempts.h). */
+     * hash gets the same messages and handles (broker/api/attempts.h). */
     uint64_t attempt;
     /* Private to the gateway. The start time of a long poll, so that a retry waits only
      * for the remaining time. */

@@ -299,7 +299,7 @@ enum failure_kind {
     X(FAILURE_REDRIVE_DENIED, 669, CONFLICT,                                           \
       "The RedriveAllowPolicy of the dead-letter queue does not allow this queue to "  \
       "use it in a RedrivePolicy.")                                                    \
-    /* Quotas, in the order of enum quota_id (queue/quota_fields.h) */                 \
+    /* Quotas, in the order of enum quota_id (queue/tenant/quota_fields.h) */                 \
     X(FAILURE_QUOTA_CONNECTIONS, 670, FULL,                                            \
       QUOTA_TEXT("max-connections", "Close unused connections"))                       \
     X(FAILURE_QUOTA_LINKS, 671, FULL,                                                  \

@@ -1,7 +1,7 @@
 /* Makes the texts with which clients describe themselves safe to display. */
 #include "rpc/identity.h"
 
-#include "base/printable.h"
+#include "base/text/printable.h"
 
 #include <string.h>
 

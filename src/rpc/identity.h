@@ -25,7 +25,7 @@ struct client_identity {
 };
 
 /* Stores a client's text in `field`, which has capacity bytes including the NUL. Truncates
- * the text at a character boundary. Replaces each unsafe character (base/printable.h) with '?'. */
+ * the text at a character boundary. Replaces each unsafe character (base/text/printable.h) with '?'. */
 void identity_set_text(char *field, size_t capacity, struct slice text);
 
 /* Calls identity_set_text() for a string field of struct client_identity. */

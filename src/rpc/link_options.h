@@ -31,12 +31,12 @@ enum link_option {
     /* The prefix of an AMQP address, such as "/queues/", selects the options above. The
      * options below describe what the client has requested, and are not part of
      * LINK_OPTIONS_ALL. */
-    /* The link is a browser, which receives copies of messages (broker/browser.h). */
+    /* The link is a browser, which receives copies of messages (broker/delivery/browser.h). */
     LINK_IS_BROWSER = 1 << 13,
-    /* The link has created its temporary queue or topic (broker/temporary.h). */
+    /* The link has created its temporary queue or topic (broker/client/temporary.h). */
     LINK_CREATES_NODE = 1 << 14,
     /* No other connection may have this connection's client id. The option is used only in the
-     * login that registers an AMQP connection (broker/connection.h). */
+     * login that registers an AMQP connection (broker/client/connection.h). */
     LINK_SOLE_CONNECTION = 1 << 15,
 };
 

@@ -5,7 +5,7 @@
 #include "rpc/rpc.h"
 
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "rpc/admin_request.h"
 #include "rpc/api_request.h"
 #include "rpc/client_batch.h"

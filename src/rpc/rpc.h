@@ -19,10 +19,10 @@
 
 #include "base/blob.h"
 #include "base/limits.h"
-#include "base/list.h"
-#include "base/mailbox.h"
-#include "queue/envelope.h"
-#include "queue/record_fields.h"
+#include "base/container/list.h"
+#include "base/container/mailbox.h"
+#include "queue/topic/envelope.h"
+#include "queue/record/record_fields.h"
 #include "rpc/access.h"
 #include "rpc/error.h"
 #include "rpc/identity.h"
@@ -82,7 +82,7 @@ struct rpc_msg {
     enum rpc_kind kind : 8;
     /* For RPC_CLOSE, true if the client's credential no longer permits its activity. */
     bool is_revoked : 1;
-    /* For RPC_CLOSE, true if the client's queue is fenced (broker/fence.h). */
+    /* For RPC_CLOSE, true if the client's queue is fenced (broker/admin/fence.h). */
     bool is_fenced : 1;
     /* For a pending request, its gateway's score for the leaders that failed while they had the
      * request (gateway/retry_limit.c). */
@@ -156,7 +156,7 @@ struct publish_fields {
     /* If set, the broker accepts the message even if it expires before its delay ends. */
     bool allows_late_delay;
     /* If set, the message may overdraw a rate quota, because its sender cannot be told to retry. The
-     * reply says how long the sender must wait (broker/publish_rate.h). */
+     * reply says how long the sender must wait (broker/tenant/publish_rate.h). */
     bool may_overdraw;
     /* The size that the queue's max-message-bytes limits, as the client's protocol
      * defines it. 0 if the broker does not apply that limit to the client. */
@@ -338,7 +338,7 @@ struct admin_fields {
     bool is_open;
     /* If set, a page of dead letters includes reasons and times, and the filters in
      * `bulk` apply. A request for dead letters then also covers a shared dead-letter
-     * queue (broker/dead_letters.h). */
+     * queue (broker/delivery/dead_letters.h). */
     bool is_detailed;
     /* True if the request's message id or page boundary is a valid UUID, which is then
      * in `id`. */
@@ -367,7 +367,7 @@ struct admin_fields {
 /* The login of an AMQP link, which is a client that names its queue and has no
  * password. The AMQP protocol code has already checked the permissions. A link may send
  * requests before the login reply arrives, and they fail with FAILURE_NO_QUEUE if the
- * login is rejected. broker/link.h describes delivery to links. */
+ * login is rejected. broker/client/link.h describes delivery to links. */
 struct link_fields {
     /* The size of `name`, or 0 if the client is not an AMQP link. */
     uint16_t name_size;
@@ -396,7 +396,7 @@ struct login_token {
     /* The tenant that the client is charged to. For a queue password, it is the key number of the
      * queue's owner, or else TENANT_OF_QUEUE plus the queue number. Otherwise it equals `key`. */
     uint64_t tenant;
-    /* The number and generation of a publisher's producer (broker/producer.h). The
+    /* The number and generation of a publisher's producer (broker/publish/producer.h). The
      * generation is 0 if the client has no producer. */
     uint64_t producer;
     uint64_t producer_generation;
@@ -613,7 +613,7 @@ struct delivery {
     /* True if the message has returned to the queue from an earlier delivery, even from one
      * that did not count. Set only for links with the option LINK_STANDARD_OUTCOMES. */
     bool was_acquired;
-    /* True if this delivery is a copy for an AMQP queue browser (broker/browser.h). is_presettled
+    /* True if this delivery is a copy for an AMQP queue browser (broker/delivery/browser.h). is_presettled
      * is then also set, although the message stays in its queue. `position` records how far the
      * browser has read. */
     bool is_browsed;

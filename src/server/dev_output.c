@@ -2,7 +2,7 @@
  * environment of the user's command. */
 #include "server/dev_internal.h"
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/version.h"
 
 #include <errno.h>

@@ -23,7 +23,7 @@
 #include "backup/verify.h"
 #include "base/assert_hook.h"
 #include "base/log.h"
-#include "base/map.h"
+#include "base/container/map.h"
 #include "base/version.h"
 #include "metrics/process.h"
 #include "offline/check_config.h"

@@ -11,7 +11,7 @@
 #include "node/http_endpoints.h"
 #include "node/members.h"
 #include "node/parts.h"
-#include "queue/salvage.h"
+#include "queue/record/salvage.h"
 #include "raft/members.h"
 #include "raft/offline/init.h"
 #include "raft/rlog.h"

@@ -9,7 +9,7 @@
  * deletes a file that a subscription needs only if its peers can keep theirs. */
 #include "base/mem.h"
 #include "base/minmax.h"
-#include "queue/topic.h"
+#include "queue/topic/topic.h"
 #include "store/internal.h"
 #include "store/listing.h"
 
@@ -18,7 +18,7 @@
 /* --- Writing --- */
 
 /* Returns true if the record's body is corrupt and the file already has bytes at the
- * record's location. A record from a damaged Raft log (queue/salvage.h) must not
+ * record's location. A record from a damaged Raft log (queue/record/salvage.h) must not
  * overwrite the file's copy, which may be intact. */
 static bool
 would_corrupt(const struct stored_segment *s, const struct archived_record *record)

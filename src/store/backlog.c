@@ -5,8 +5,8 @@
  * state is loaded from a snapshot.
  *
  * A backlog file may be the node's only copy of its messages, so the store never evicts a
- * file or abandons a write (invariant P5 in queue/backlog.h). */
-#include "queue/backlog.h"
+ * file or abandons a write (invariant P5 in queue/backlog/backlog.h). */
+#include "queue/backlog/backlog.h"
 
 #include "base/crc32c.h"
 #include "base/mem.h"
@@ -28,7 +28,7 @@ append(struct segment_store *k,
     /* Restart the wait before the segment is declared lost. A peer that lacks the
      * newest bytes of a growing segment may only be lagging. */
     s->refused_ms = 0;
-    /* A damaged Raft log (queue/salvage.h) can produce a corrupt body when it is replayed.
+    /* A damaged Raft log (queue/record/salvage.h) can produce a corrupt body when it is replayed.
      * That body must not overwrite an intact copy in the file. */
     if (s->listed.size_bytes <= s->file_bytes &&
         crc32c(crc_before, c->bytes->data, c->bytes->size) != c->crc &&

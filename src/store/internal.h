@@ -5,8 +5,8 @@
 #ifndef HF_STORE_INTERNAL_H
 #define HF_STORE_INTERNAL_H
 
-#include "base/list.h"
-#include "base/tree.h"
+#include "base/container/list.h"
+#include "base/container/tree.h"
 #include "store/frame.h"
 #include "store/store.h"
 

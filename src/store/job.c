@@ -1,9 +1,9 @@
 /* Allocates and frees store jobs and the data that each kind owns. */
 #include "store/job.h"
 
-#include "base/list.h"
+#include "base/container/list.h"
 #include "base/mem.h"
-#include "queue/backlog.h"
+#include "queue/backlog/backlog.h"
 
 void
 store_listing_fini(struct store_listing *listing)

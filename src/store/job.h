@@ -6,7 +6,7 @@
 
 #include "base/blob.h"
 #include "base/limits.h"
-#include "base/mailbox.h"
+#include "base/container/mailbox.h"
 #include "store/files.h"
 
 struct backlog_change;

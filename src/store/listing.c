@@ -4,8 +4,8 @@
 
 #include "base/mem.h"
 #include "base/minmax.h"
-#include "queue/backlog.h"
-#include "queue/subscription.h"
+#include "queue/backlog/backlog.h"
+#include "queue/topic/subscription.h"
 
 #include <stdlib.h>
 

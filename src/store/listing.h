@@ -4,7 +4,7 @@
 #ifndef HF_STORE_LISTING_H
 #define HF_STORE_LISTING_H
 
-#include "queue/topic.h"
+#include "queue/topic/topic.h"
 #include "store/job.h"
 
 /* Builds a listing (a copy of the archive manifests of all topics) in ret_listing,

@@ -3,7 +3,7 @@
  * Such a node can store neither log entries nor a snapshot, so it cannot learn from the log that
  * the cluster has emptied its segments. It therefore asks a peer that is ahead of it. If that peer
  * does not know a segment, a committed record has removed the segment, and invariant P6 in
- * queue/backlog.h allows its file to be deleted. The space then lets the node catch up. */
+ * queue/backlog/backlog.h allows its file to be deleted. The space then lets the node catch up. */
 #include "store/internal.h"
 
 /* The number of segments that are checked after each status poll. It must stay below the number

@@ -2,7 +2,7 @@
  *
  * The limits are fractions of a margin, which is 1 GiB on all but small disks. The leader
  * trims archives and rejects publishes to keep the margin free on a majority of the nodes
- * (broker/disk_space.h). The limits matter if a node has a smaller disk than the others, or if
+ * (broker/tenant/disk_space.h). The limits matter if a node has a smaller disk than the others, or if
  * other data fills the disk:
  *
  *   Free space   Effect
@@ -25,7 +25,7 @@
 #define EVICT_SIXTEENTHS 12
 #define FULL_SIXTEENTHS  8
 /* A topic counts as small up to a size of (free space - margin / 4) / SMALL_DIVISOR.
- * The leader does not trim the archive of such a topic (broker/disk_space.c). */
+ * The leader does not trim the archive of such a topic (broker/tenant/disk_space.c). */
 #define SMALL_DIVISOR    128
 #define REFRESH_MS       100
 

@@ -1,6 +1,6 @@
 /* Keeps a directory of segment files consistent with a committed manifest. A node runs two
- * of these stores: one for topic archives (queue/topic.h) and one for the backlogs of
- * queues (queue/backlog.h). archive.c and backlog.c contain all their differences.
+ * of these stores: one for topic archives (queue/topic/topic.h) and one for the backlogs of
+ * queues (queue/backlog/backlog.h). archive.c and backlog.c contain all their differences.
  *
  * A store writes committed bytes to their segments. It also verifies files against the
  * manifest, fetches missing segments from peers and deletes dropped segments. It stores
@@ -20,7 +20,7 @@
  * - K1: An archive byte is returned to the broker only if this process has written it or
  *   has verified its segment. A LOST segment is read unverified, because no better copy
  *   exists and each message has its own checksums. Backlog bytes are verified only if the
- *   broker has found them corrupt (invariant P4 in queue/backlog.h).
+ *   broker has found them corrupt (invariant P4 in queue/backlog/backlog.h).
  * - K2: A sync job completes when all earlier bytes from the log are durable or dropped
  *   from the manifest. Only an archive store abandons bytes for lack of disk space.
  *   The job does not wait for the repair of a file that was damaged after it was written.

@@ -11,8 +11,8 @@
 //     close()
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
-import { Client } from "../e2e/lib.mjs";
-import { HttpConnection, elements, smqRequest, sqsRequest } from "../e2e/sqs_smq.mjs";
+import { Client } from "../e2e/lib/lib.mjs";
+import { HttpConnection, elements, smqRequest, sqsRequest } from "../e2e/lib/sqs_smq.mjs";
 import { WINDOW, connectAmqpSite } from "./amqp.mjs";
 
 /** A number of messages that several connections share. */

@@ -6,10 +6,10 @@
  * combined CPU time of a leader and a follower, and the bytes of log, heap and snapshot
  * on one node. Each figure is per publish, and is also shown as a ratio to one
  * subscription. Runs in one thread without sockets or disk. */
-#include "broker/topics.h"
-#include "queue/snapshot_write.h"
+#include "broker/topic/topics.h"
+#include "queue/snapshot/snapshot_write.h"
 #include "rpc/api_request.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 
 #include <assert.h>
 #include <malloc.h>

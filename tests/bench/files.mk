@@ -1,23 +1,23 @@
 # Microbenchmarks. They are check_PROGRAMS, so that they are built with the tests. `make bench` runs them.
 check_PROGRAMS += tests/bench/bench-message
 tests_bench_bench_message_SOURCES = tests/bench/message.c \
-	tests/unit/broker/world.c tests/unit/broker/world.h
+	tests/unit/broker/support/world.c tests/unit/broker/support/world.h
 tests_bench_bench_message_LDADD = src/protocol/websocket/libwebsocket.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a \
 	$(BROKER_LIBS) $(ZLIB_LIBS)
 
 check_PROGRAMS += tests/bench/bench-leases
 tests_bench_bench_leases_SOURCES = tests/bench/leases.c \
-	tests/unit/broker/world.c tests/unit/broker/world.h
+	tests/unit/broker/support/world.c tests/unit/broker/support/world.h
 tests_bench_bench_leases_LDADD = $(BROKER_LIBS)
 
 check_PROGRAMS += tests/bench/bench-fanout
 tests_bench_bench_fanout_SOURCES = tests/bench/fanout.c \
-	tests/unit/broker/world.c tests/unit/broker/world.h
+	tests/unit/broker/support/world.c tests/unit/broker/support/world.h
 tests_bench_bench_fanout_LDADD = $(BROKER_LIBS)
 
 check_PROGRAMS += tests/bench/bench-filters
 tests_bench_bench_filters_SOURCES = tests/bench/filters.c \
-	tests/unit/broker/world.c tests/unit/broker/world.h
+	tests/unit/broker/support/world.c tests/unit/broker/support/world.h
 tests_bench_bench_filters_LDADD = $(BROKER_LIBS)
 
 # The load generator for backlog.mjs.

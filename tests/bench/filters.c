@@ -11,12 +11,12 @@
  *
  * The times cover the leader's handling of the request. They include neither the
  * follower nor sockets or disks. */
-#include "base/text.h"
-#include "broker/topics.h"
+#include "base/text/text.h"
+#include "broker/topic/topics.h"
 #include "encoding/sqs_block.h"
 #include "filter/predicate.h"
 #include "rpc/api_request.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { constants, setPriority } from "node:os";
-import { Client } from "../e2e/lib.mjs";
-import { frame } from "../e2e/raw.mjs";
-import { HttpConnection } from "../e2e/sqs_smq.mjs";
+import { Client } from "../e2e/lib/lib.mjs";
+import { frame } from "../e2e/lib/raw.mjs";
+import { HttpConnection } from "../e2e/lib/sqs_smq.mjs";
 import { connectAmqpSite } from "./amqp.mjs";
 import { Work, smq, sqs } from "./clients.mjs";
 

@@ -8,7 +8,7 @@
  * to apply the entries of one iteration. Runs in one thread without sockets or disk. */
 #include "base/mem.h"
 #include "rpc/api_request.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -10,9 +10,9 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { Lan } from "../drills/lib/lan.mjs";
-import { Client, root, sleep } from "../e2e/lib.mjs";
-import { processorUs } from "../e2e/usage.mjs";
+import { Lan } from "../drills/lib/support/lan.mjs";
+import { Client, root, sleep } from "../e2e/lib/lib.mjs";
+import { processorUs } from "../e2e/lib/usage.mjs";
 import { onFrames } from "./clients.mjs";
 
 const text = (value) => ({ type: "string", default: value });

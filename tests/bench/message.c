@@ -19,7 +19,7 @@
 #include "protocol/websocket/frame.h"
 #include "protocol/websocket/reply.h"
 #include "protocol/websocket/request.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -13,8 +13,8 @@ import assert from "node:assert/strict";
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { parseArgs } from "node:util";
-import { Client, Cluster, REPLY_MS, sleep, until } from "../e2e/lib.mjs";
-import { processorUs } from "../e2e/usage.mjs";
+import { Client, Cluster, REPLY_MS, sleep, until } from "../e2e/lib/lib.mjs";
+import { processorUs } from "../e2e/lib/usage.mjs";
 
 const text = { type: "string" };
 const { values: options } = parseArgs({ options: { seconds: text, rate: text, size: text, only: text, leader: { type: "boolean" } } });

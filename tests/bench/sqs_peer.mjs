@@ -13,8 +13,8 @@
 import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { Cluster } from "../e2e/lib.mjs";
-import { HttpConnection, sqsRequest } from "../e2e/sqs_smq.mjs";
+import { Cluster } from "../e2e/lib/lib.mjs";
+import { HttpConnection, sqsRequest } from "../e2e/lib/sqs_smq.mjs";
 import { sqs } from "./clients.mjs";
 
 const defaults = { url: "", pid: "", nodes: "1", durability: "1", size: "1024", seconds: "3", rounds: "3", "warm-seconds": "60", batches: "1,10" };

@@ -11,12 +11,12 @@ add_up() {
     passed=$((passed + good)) failed=$((failed + bad))
 }
 
-# run_seeds SEEDS OPTIONS...: runs lib/drill.mjs for each seed and prints the totals.
+# run_seeds SEEDS OPTIONS...: runs lib/support/drill.mjs for each seed and prints the totals.
 run_seeds() {
     local seeds=$1 seed passed=0 failed=0
     shift
     for seed in $seeds; do
-        add_up "$(node "$drills/lib/drill.mjs" --seed "$seed" "$@" 2>&1)" "seed $seed"
+        add_up "$(node "$drills/lib/support/drill.mjs" --seed "$seed" "$@" 2>&1)" "seed $seed"
     done
     printf '%d passed, %d failed\n' "$passed" "$failed"
     ((failed == 0 && passed > 0))

@@ -13,14 +13,14 @@ tests_drills_topic_load_LDADD = $(CTL_LIBS)
 NEXT_EDITED = \
 	tests/drills/next/base/version.c \
 	tests/drills/next/broker/batch.c \
-	tests/drills/next/queue/format_version.c \
-	tests/drills/next/queue/record.c \
-	tests/drills/next/queue/snapshot_read.c \
-	tests/drills/next/queue/snapshot_write.c
+	tests/drills/next/queue/record/format_version.c \
+	tests/drills/next/queue/record/record.c \
+	tests/drills/next/queue/snapshot/snapshot_read.c \
+	tests/drills/next/queue/snapshot/snapshot_write.c
 NEXT_RAISED = \
-	tests/drills/next/broker/operate.c \
+	tests/drills/next/broker/admin/operate.c \
 	tests/drills/next/node/members.c \
-	tests/drills/next/queue/apply.c \
+	tests/drills/next/queue/record/apply.c \
 	tests/drills/next/queue/import.c
 NEXT_RAISE = sed 's/FORMAT_VERSION_CURRENT/(& + 1)/g'
 

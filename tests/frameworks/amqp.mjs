@@ -2,8 +2,8 @@
 // configuration from docs/guides/amqp.md, so the tests fail if the guide is wrong.
 import assert from "node:assert/strict";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
-import { Connection } from "../e2e/amqp.mjs";
-import { root, until } from "../e2e/lib.mjs";
+import { Connection } from "../e2e/lib/amqp.mjs";
+import { root, until } from "../e2e/lib/lib.mjs";
 import { Fixture } from "./support.mjs";
 
 const guide = readFileSync(`${root}/docs/guides/amqp.md`, "utf8");

@@ -4,7 +4,7 @@
 #include "admin/command.h"
 #include "admin/http_api.h"
 #include "admin/json_request.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "node/node.h"
 #include "protocol/http/server.h"
 #include "tests/fuzz/fuzz.h"

@@ -4,7 +4,7 @@
  * byte, a size byte and that many bytes of data. The client must receive only complete
  * frames, every message must be convertible for the other protocols, and every request
  * must get a reply. rig_fini() checks that nothing is leaked. */
-#include "base/text.h"
+#include "base/text/text.h"
 #include "encoding/amqp_value.h"
 #include "protocol/amqp/message.h"
 #include "protocol/content/content.h"

@@ -8,10 +8,10 @@
  * Every stored message that decodes must survive a round trip. A PAGE_IN record that matches
  * the manifest must apply and leave a valid state. All checksums are 0 in this program, so that
  * the fuzzer reaches the code behind them. */
-#include "queue/backlog_internal.h"
+#include "queue/backlog/backlog_internal.h"
 #include "queue/index.h"
-#include "queue/record_check.h"
-#include "queue/waiting.h"
+#include "queue/record/record_check.h"
+#include "queue/message/waiting.h"
 #include "tests/fuzz/valid_state.h"
 
 uint32_t __wrap_crc32c(uint32_t crc, const void *data, size_t size);

@@ -3,7 +3,7 @@
  *
  * Every accepted publish must have valid fields and survive the encoding between nodes. Its delivery
  * must have the same bytes in a batch, and must be a JSON object in valid UTF-8 for other consumers. */
-#include "base/text.h"
+#include "base/text/text.h"
 #include "fuzz.h"
 #include "protocol/websocket/batch.h"
 #include "protocol/websocket/reply.h"

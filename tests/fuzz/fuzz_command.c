@@ -7,8 +7,8 @@
 #include "admin/command.h"
 #include "admin/commands/table.h"
 #include "admin/json_request.h"
-#include "base/calendar.h"
-#include "base/text.h"
+#include "base/text/calendar.h"
+#include "base/text/text.h"
 #include "tests/fuzz/fuzz.h"
 
 #define NOW_MS UINT64_C(1800000000000)

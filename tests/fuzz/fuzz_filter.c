@@ -5,7 +5,7 @@
  * language of the low bits. The filter follows and ends at the first line
  * feed. The rest is the message. */
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "filter/predicate.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -7,7 +7,7 @@
  * encoder. */
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/websocket/frame.h"
 #include "tests/fuzz/fuzz.h"
 

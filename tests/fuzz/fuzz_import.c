@@ -1,13 +1,13 @@
-/* Fuzzes the leader's handling of an import stream (broker/import.h).
+/* Fuzzes the leader's handling of an import stream (broker/admin/import.h).
  *
  * The first input byte selects the size of the chunks, and the remaining input is the stream. The
  * cluster already has the queue "demo" and the topic "news", to which a stream can refer. Whatever
  * the leader accepts must apply on a follower with the same result, must roll back at a failover,
  * and must leave a valid state. */
-#include "broker/import.h"
-#include "broker/topics.h"
+#include "broker/admin/import.h"
+#include "broker/topic/topics.h"
 #include "tests/fuzz/valid_state.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 
 #define WRITES_MAX 64
 

@@ -13,9 +13,9 @@
  * snapshot must reproduce the final state. */
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "queue/record_skip.h"
-#include "queue/salvage.h"
-#include "queue/snapshot_write.h"
+#include "queue/record/record_skip.h"
+#include "queue/record/salvage.h"
+#include "queue/snapshot/snapshot_write.h"
 #include "queue/undo.h"
 #include "tests/fuzz/records_fit.h"
 #include "tests/fuzz/valid_state.h"

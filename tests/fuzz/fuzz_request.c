@@ -12,7 +12,7 @@
  * requests. Accepted values must be in the ranges of holdfast-protocol(7), text must be
  * UTF-8, and a body must equal the input. Replies and deliveries must be JSON objects,
  * and a delivery must have its computed size. */
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/websocket/reply.h"
 #include "protocol/websocket/request.h"
 #include "rpc/transaction.h"

@@ -17,7 +17,7 @@
  * The properties of a sent message must convert back to XML. An API request to the core must respect its limits, and a response must be XML or
  * empty. */
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "encoding/smq_block.h"
 #include "protocol/http/hash.h"
 #include "protocol/http/server.h"

@@ -13,11 +13,11 @@
  * and must also be independent of how the input is split. */
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "queue/digest.h"
-#include "queue/ledger.h"
-#include "queue/snapshot_format.h"
-#include "queue/snapshot_scan.h"
-#include "queue/snapshot_write.h"
+#include "queue/snapshot/digest.h"
+#include "queue/message/ledger.h"
+#include "queue/snapshot/snapshot_format.h"
+#include "queue/snapshot/snapshot_scan.h"
+#include "queue/snapshot/snapshot_write.h"
 #include "queue/stats_history.h"
 #include "tests/fuzz/valid_state.h"
 

@@ -11,9 +11,9 @@
  *
  * A response must be XML, a notification must be JSON, a request with a forged signature must
  * fail, and an API request must respect its limits. */
-#include "base/json_walk.h"
+#include "base/json/json_walk.h"
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/http/xml.h"
 #include "protocol/sns/internal.h"
 #include "rpc/api_subscription.h"

@@ -13,9 +13,9 @@
  *
  * A response must be JSON or XML, an unsigned request must fail, and an API request to
  * the core must respect its limits. */
-#include "base/json_walk.h"
-#include "base/text.h"
-#include "broker/policy.h"
+#include "base/json/json_walk.h"
+#include "base/text/text.h"
+#include "broker/api/policy.h"
 #include "protocol/http/header.h"
 #include "protocol/http/request.h"
 #include "protocol/http/xml.h"

@@ -1,6 +1,6 @@
 /* Fuzzes protocol/http/xml. An accepted document must respect the limits, and its text
  * must be UTF-8 that is valid in XML and survives a round trip. */
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/http/xml.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -19,6 +19,6 @@ tests_fuzz_fuzz_backlog_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer -Wl,--wrap=crc
 # The import target also needs a broker. Its wrapper disables all checksums too.
 check_PROGRAMS += tests/fuzz/fuzz-import
 tests_fuzz_fuzz_import_SOURCES = tests/fuzz/fuzz_import.c tests/fuzz/fuzz.h tests/fuzz/valid_state.h \
-	tests/unit/broker/world.c tests/unit/broker/world.h
+	tests/unit/broker/support/world.c tests/unit/broker/support/world.h
 tests_fuzz_fuzz_import_LDADD = $(BROKER_LIBS)
 tests_fuzz_fuzz_import_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer -Wl,--wrap=crc32c

@@ -2,13 +2,13 @@
 #include "tests/fuzz/records_fit.h"
 
 #include "base/limits.h"
-#include "queue/access.h"
-#include "queue/bulk.h"
-#include "queue/format_version.h"
-#include "queue/leased.h"
-#include "queue/subscription.h"
+#include "queue/tenant/access.h"
+#include "queue/message/bulk.h"
+#include "queue/record/format_version.h"
+#include "queue/message/leased.h"
+#include "queue/topic/subscription.h"
 #include "queue/task.h"
-#include "queue/topic.h"
+#include "queue/topic/topic.h"
 
 #include <string.h>
 

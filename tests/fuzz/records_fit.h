@@ -7,7 +7,7 @@
 #ifndef HF_TESTS_RECORDS_FIT_H
 #define HF_TESTS_RECORDS_FIT_H
 
-#include "queue/envelope.h"
+#include "queue/topic/envelope.h"
 #include "queue/state.h"
 #include "queue/task.h"
 

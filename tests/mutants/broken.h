@@ -114,14 +114,14 @@ enum broken {
     BROKEN_EXHAUST, /* A receive request gets a message that is exhausted. */
     BROKEN_DELETE, /* A delete is confirmed although its receipt handle was rejected. */
 
-    BROKEN_CLOCK, /* The cluster clock mutants, which tests/sim/mutant.c describes. */
+    BROKEN_CLOCK, /* The cluster clock mutants, which tests/sim/mutant/mutant.c describes. */
     BROKEN_CLOCK_START,
     BROKEN_CLOCK_STEP,
     BROKEN_CLOCK_SLOW,
     BROKEN_CLOCK_BACK,
     BROKEN_CLOCK_RESTART,
 
-    BROKEN_FILTER, /* The topic mutants, which tests/sim/mutant.c describes. */
+    BROKEN_FILTER, /* The topic mutants, which tests/sim/mutant/mutant.c describes. */
     BROKEN_RESTAMP,
     BROKEN_REWIND,
     BROKEN_SHORT,
@@ -141,7 +141,7 @@ enum broken {
     BROKEN_GRANT,
     BROKEN_REWIND_LAG,
 
-    BROKEN_BACKLOG_SYNC, /* The paging mutants, which tests/sim/mutant.c describes. */
+    BROKEN_BACKLOG_SYNC, /* The paging mutants, which tests/sim/mutant/mutant.c describes. */
     BROKEN_REMOVAL,
     BROKEN_REOPEN,
     BROKEN_EVICT,
@@ -149,7 +149,7 @@ enum broken {
     BROKEN_KEY_RULE,
     BROKEN_DELAY_RULE,
 
-    /* The transparent failover mutants, which tests/sim/mutant.c describes. */
+    /* The transparent failover mutants, which tests/sim/mutant/mutant.c describes. */
     BROKEN_LOGGED_REPLY,
     BROKEN_APART,
     BROKEN_KEPT,
@@ -166,7 +166,7 @@ enum broken {
     BROKEN_MISSED,
     BROKEN_PASSED,
 
-    /* The mutants of transactions, which tests/sim/mutant.c describes. */
+    /* The mutants of transactions, which tests/sim/mutant/mutant.c describes. */
     BROKEN_SPLIT,
     BROKEN_OUTCOME,
 
@@ -174,44 +174,44 @@ enum broken {
     BROKEN_LEDGER_UNDO,
     BROKEN_IMPORT_RESTART, /* A new leader ignores the cursor of an import. */
 
-    /* The mutant of client batches, which tests/sim/mutant.c describes. */
+    /* The mutant of client batches, which tests/sim/mutant/mutant.c describes. */
     BROKEN_BATCH_UNLOGGED,
 
-    /* The mutants for unresponsive followers, which tests/sim/mutant.c describes. */
+    /* The mutants for unresponsive followers, which tests/sim/mutant/mutant.c describes. */
     BROKEN_PAUSE,
     BROKEN_UNPAUSE,
     BROKEN_ECHO_UP,
     BROKEN_ECHO_DOWN,
     BROKEN_REVOKE,
 
-    /* The mutants of tests/sim/checker_dispatch.c. */
+    /* The mutants of tests/sim/checker/checker_dispatch.c. */
     BROKEN_QUEUE_PAUSE,
     BROKEN_ACK_TIMEOUT,
     BROKEN_LINK_KEPT,
     BROKEN_SHARED_LOSS,
     BROKEN_NODE_LOSS,
 
-    /* The mutants of tests/sim/checker_snapshot.c. */
+    /* The mutants of tests/sim/checker/checker_snapshot.c. */
     BROKEN_TOUCH_SESSION,
 
-    /* The mutants of tests/sim/checker_stats.c. */
+    /* The mutants of tests/sim/checker/checker_stats.c. */
     BROKEN_STATS_SEAL,
 
-    /* The mutants of tests/sim/checker_memory.c. */
+    /* The mutants of tests/sim/checker/checker_memory.c. */
     BROKEN_ADMIT_STORE,
     BROKEN_ADMIT_PROGRESS,
     BROKEN_ADMIT_CATCH_UP,
 
-    /* The mutants of tests/sim/checker_work.c. */
+    /* The mutants of tests/sim/checker/checker_work.c. */
     BROKEN_WORK_TIMERS,
     BROKEN_WORK_REQUESTS,
     BROKEN_WORK_TURN,
 
-    /* The mutants of tests/sim/client_move.c. */
+    /* The mutants of tests/sim/client/client_move.c. */
     BROKEN_FENCE_SEND,
     BROKEN_FENCE_TIMERS,
 
-    /* The mutants of tests/sim/checker_selective.c. */
+    /* The mutants of tests/sim/checker/checker_selective.c. */
     BROKEN_SELECTOR,
     BROKEN_EXCLUSION,
     BROKEN_GROUP_RESTORE,

@@ -3,12 +3,12 @@
  * node's event loop, and an fsync keeps it busy for a random time. The backlog is on
  * the same disk as the log, so it is also affected when that disk is stalled, slow, full
  * or failing. The archive shares only the lack of space. */
-#include "archive.h"
+#include "tests/sim/archive.h"
 
 #include "base/mem.h"
-#include "disk.h"
-#include "queue/subscription.h"
-#include "queue/topic.h"
+#include "tests/sim/disk.h"
+#include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
 #include "store/store.h"
 #include "tests/unit/store/memfiles.h"
 

@@ -2,7 +2,7 @@
 #ifndef HF_SIM_ARCHIVE_H
 #define HF_SIM_ARCHIVE_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 struct memfile;
 

@@ -8,9 +8,9 @@
 #ifndef HF_SIM_BACKLOG_H
 #define HF_SIM_BACKLOG_H
 
-#include "broker/operate.h"
+#include "broker/admin/operate.h"
 #include "rpc/api_request.h"
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #define DEEP_QUEUE       "deep"
 #define DEEP_DEAD_QUEUE  "deep-dead"

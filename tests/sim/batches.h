@@ -7,7 +7,7 @@
 #define HF_SIM_BATCHES_H
 
 #include "rpc/client_batch.h"
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #define SIM_BATCH_ENTRIES 8
 

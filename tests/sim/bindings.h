@@ -10,9 +10,9 @@
 #ifndef HF_SIM_BINDINGS_H
 #define HF_SIM_BINDINGS_H
 
-#include "queue/subscription.h"
+#include "queue/topic/subscription.h"
 #include "rpc/api_request.h"
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #define BOUND_PUBLISHES 2000
 #define BOUND_GRANTOR   "binder" /* The access key that creates some of the bindings. */

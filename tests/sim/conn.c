@@ -1,11 +1,11 @@
 /* Simulated client connections. A node learns of a disconnect from an RPC_CLOSED, up to
  * three seconds later. A client learns of one from an EVENT_HANGUP. Data in transit may
  * be lost when a node crashes. */
-#include "conn.h"
+#include "tests/sim/conn.h"
 
 #include "base/mem.h"
-#include "checker.h"
-#include "outputs.h"
+#include "tests/sim/checker/checker.h"
+#include "tests/sim/outputs.h"
 #include "rpc/api_request.h"
 
 #include <assert.h>

@@ -4,7 +4,7 @@
 #ifndef HF_SIM_CONN_H
 #define HF_SIM_CONN_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 struct sim_conn {
     uint64_t number; /* Never reused. */

@@ -5,7 +5,7 @@
  * The term, the vote and finished snapshots are durable immediately. A full disk has a
  * reserve that is enough for either a fixed number of records or one snapshot. Further
  * appends wait. */
-#include "disk.h"
+#include "tests/sim/disk.h"
 
 #include "base/crc32c.h"
 #include "base/mem.h"

@@ -2,7 +2,7 @@
 #ifndef HF_SIM_DISK_H
 #define HF_SIM_DISK_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #define SIM_SNAPSHOTS 8
 

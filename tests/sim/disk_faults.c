@@ -1,5 +1,5 @@
 /* Fault injection for the simulated disk, and the queries that the oracle uses. */
-#include "disk.h"
+#include "tests/sim/disk.h"
 
 #include "raft/members.h"
 

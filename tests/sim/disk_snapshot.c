@@ -1,10 +1,10 @@
 /* Snapshots on the simulated disk. A snapshot is durable when it is finished. An
  * installed snapshot replaces the entire log in one step. */
-#include "disk.h"
+#include "tests/sim/disk.h"
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "segments.h"
+#include "tests/sim/segments.h"
 
 #include <assert.h>
 #include <string.h>

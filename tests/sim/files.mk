@@ -4,65 +4,65 @@
 check_PROGRAMS += tests/sim/holdfast-sim
 tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/archive.c tests/sim/archive.h tests/unit/store/memfiles.c tests/unit/store/memfiles.h \
-	tests/sim/checker.c tests/sim/checker.h \
-	tests/sim/checker_backlog.c tests/sim/backlog.h \
-	tests/sim/checker_bindings.c tests/sim/bindings.h \
-	tests/sim/checker_clock.c \
-	tests/sim/checker_dispatch.c \
-	tests/sim/checker_segments.c \
-	tests/sim/checker_selective.c \
-	tests/sim/checker_sessions.c \
-	tests/sim/checker_ledger.c \
-	tests/sim/checker_links.c \
-	tests/sim/checker_memory.c \
-	tests/sim/checker_order.c \
-	tests/sim/checker_pull.c \
-	tests/sim/checker_stats.c \
-	tests/sim/checker_tasks.c \
-	tests/sim/checker_snapshot.c \
-	tests/sim/checker_state.c \
-	tests/sim/checker_failover.c \
-	tests/sim/checker_replies.c \
-	tests/sim/checker_topics.c \
-	tests/sim/checker_transactions.c tests/sim/transactions.h \
-	tests/sim/checker_unresponsive.c \
-	tests/sim/checker_work.c \
-	tests/sim/checker_outputs.c tests/sim/outputs.h \
-	tests/sim/client.c tests/sim/client.h \
-	tests/sim/client_admin.c \
-	tests/sim/client_backlog.c \
-	tests/sim/client_bindings.c \
-	tests/sim/client_copy.c \
-	tests/sim/client_links.c tests/sim/links.h \
-	tests/sim/client_move.c \
-	tests/sim/client_producer.c \
-	tests/sim/client_publish.c \
-	tests/sim/client_pull.c \
-	tests/sim/client_redrive.c \
-	tests/sim/client_subscribe.c \
-	tests/sim/client_temporary.c \
-	tests/sim/client_topics.c tests/sim/topics.h \
-	tests/sim/client_transactions.c \
-	tests/sim/client_batches.c tests/sim/batches.h \
+	tests/sim/checker/checker.c tests/sim/checker/checker.h \
+	tests/sim/checker/checker_backlog.c tests/sim/backlog.h \
+	tests/sim/checker/checker_bindings.c tests/sim/bindings.h \
+	tests/sim/checker/checker_clock.c \
+	tests/sim/checker/checker_dispatch.c \
+	tests/sim/checker/checker_segments.c \
+	tests/sim/checker/checker_selective.c \
+	tests/sim/checker/checker_sessions.c \
+	tests/sim/checker/checker_ledger.c \
+	tests/sim/checker/checker_links.c \
+	tests/sim/checker/checker_memory.c \
+	tests/sim/checker/checker_order.c \
+	tests/sim/checker/checker_pull.c \
+	tests/sim/checker/checker_stats.c \
+	tests/sim/checker/checker_tasks.c \
+	tests/sim/checker/checker_snapshot.c \
+	tests/sim/checker/checker_state.c \
+	tests/sim/checker/checker_failover.c \
+	tests/sim/checker/checker_replies.c \
+	tests/sim/checker/checker_topics.c \
+	tests/sim/checker/checker_transactions.c tests/sim/transactions.h \
+	tests/sim/checker/checker_unresponsive.c \
+	tests/sim/checker/checker_work.c \
+	tests/sim/checker/checker_outputs.c tests/sim/outputs.h \
+	tests/sim/client/client.c tests/sim/client/client.h \
+	tests/sim/client/client_admin.c \
+	tests/sim/client/client_backlog.c \
+	tests/sim/client/client_bindings.c \
+	tests/sim/client/client_copy.c \
+	tests/sim/client/client_links.c tests/sim/links.h \
+	tests/sim/client/client_move.c \
+	tests/sim/client/client_producer.c \
+	tests/sim/client/client_publish.c \
+	tests/sim/client/client_pull.c \
+	tests/sim/client/client_redrive.c \
+	tests/sim/client/client_subscribe.c \
+	tests/sim/client/client_temporary.c \
+	tests/sim/client/client_topics.c tests/sim/topics.h \
+	tests/sim/client/client_transactions.c \
+	tests/sim/client/client_batches.c tests/sim/batches.h \
 	tests/sim/conn.c tests/sim/conn.h \
 	tests/sim/disk.c tests/sim/disk.h \
 	tests/sim/disk_faults.c \
 	tests/sim/disk_snapshot.c \
-	tests/sim/importer.c \
+	tests/sim/client/importer.c \
 	tests/sim/link.c \
 	tests/sim/main.c \
-	tests/sim/mutant.c tests/sim/mutant.h \
-	tests/sim/mutant_backlog.c \
-	tests/sim/mutant_clock.c \
-	tests/sim/mutant_links.c \
-	tests/sim/mutant_pull.c \
-	tests/sim/mutant_failover.c \
-	tests/sim/mutant_topics.c \
-	tests/sim/mutant_wrap.c \
+	tests/sim/mutant/mutant.c tests/sim/mutant/mutant.h \
+	tests/sim/mutant/mutant_backlog.c \
+	tests/sim/mutant/mutant_clock.c \
+	tests/sim/mutant/mutant_links.c \
+	tests/sim/mutant/mutant_pull.c \
+	tests/sim/mutant/mutant_failover.c \
+	tests/sim/mutant/mutant_topics.c \
+	tests/sim/mutant/mutant_wrap.c \
 	tests/sim/nemesis.c \
 	tests/sim/node.c \
-	tests/sim/operator.c \
-	tests/sim/oracle.c \
+	tests/sim/client/operator.c \
+	tests/sim/checker/oracle.c \
 	tests/sim/plan.c tests/sim/plan.h \
 	tests/sim/plan_text.c \
 	tests/sim/producer.h \

@@ -1,10 +1,10 @@
 /* Simulated peer links, which normally deliver frames in order after a delay. A frame
  * can be dropped, duplicated or reordered. A link can be cut in one or both directions,
  * and it is reset when either node crashes. */
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #include "base/mem.h"
-#include "checker.h"
+#include "tests/sim/checker/checker.h"
 #include "raft/wire.h"
 
 #include <string.h>

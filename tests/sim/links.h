@@ -1,9 +1,9 @@
-/* The simulated clients of AMQP links (broker/link.h) and their checks. For the links
+/* The simulated clients of AMQP links (broker/client/link.h) and their checks. For the links
  * between nodes, see link.c. */
 #ifndef HF_SIM_LINKS_H
 #define HF_SIM_LINKS_H
 
-#include "conn.h"
+#include "tests/sim/conn.h"
 
 #define LINKS_QUEUE      "links" /* The first attach creates this queue. */
 #define LINKS_DELIVERIES 5       /* The initial delivery limit of that queue. */

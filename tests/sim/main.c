@@ -1,7 +1,7 @@
 /* The simulator's command line. */
 #include "base/mem.h"
-#include "queue/record_check.h"
-#include "runner.h"
+#include "queue/record/record_check.h"
+#include "tests/sim/runner.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -9,7 +9,7 @@
  * possible is skipped. */
 #include "base/mem.h"
 #include "raft/rlog.h"
-#include "segments.h"
+#include "tests/sim/segments.h"
 
 #include <string.h>
 

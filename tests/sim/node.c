@@ -1,11 +1,11 @@
 /* Starts, kills and pauses simulated nodes, and runs their event loop iterations. */
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #include "base/mem.h"
-#include "checker.h"
-#include "outputs.h"
+#include "tests/sim/checker/checker.h"
+#include "tests/sim/outputs.h"
 #include "raft/bootstrap.h"
-#include "segments.h"
+#include "tests/sim/segments.h"
 
 #include <stdio.h>
 #include <string.h>

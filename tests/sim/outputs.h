@@ -8,7 +8,7 @@
 #ifndef HF_SIM_OUTPUTS_H
 #define HF_SIM_OUTPUTS_H
 
-#include "conn.h"
+#include "tests/sim/conn.h"
 
 /* checker_outputs.c */
 

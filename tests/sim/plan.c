@@ -1,7 +1,7 @@
 /* Generates a plan from a seed. A plan mixes single faults with scripts, which combine
  * several faults to probe one weakness. Each seed has its own weights, and some kinds
  * have the weight 0. */
-#include "plan.h"
+#include "tests/sim/plan.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* Parses and formats the text form of plans (plan.h). */
-#include "plan.h"
+#include "tests/sim/plan.h"
 
 #include "base/mem.h"
 

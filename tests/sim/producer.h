@@ -2,7 +2,7 @@
 #ifndef HF_SIM_PRODUCER_H
 #define HF_SIM_PRODUCER_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #define PRODUCER_PENDING 8 /* The largest window of a simulated publisher. */
 

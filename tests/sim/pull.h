@@ -4,7 +4,7 @@
 #define HF_SIM_PULL_H
 
 #include "rpc/api_request.h"
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #define PULL_QUEUE      "pull"
 #define PULL_DEAD_QUEUE "pull-dead"

@@ -1,6 +1,6 @@
 /* Runs simulations in child processes. A child writes its output to a pipe, followed by
  * a struct sim_result if it succeeds. */
-#include "runner.h"
+#include "tests/sim/runner.h"
 
 #include "base/mem.h"
 

@@ -2,7 +2,7 @@
 #ifndef HF_SIM_RUNNER_H
 #define HF_SIM_RUNNER_H
 
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #define RUN_TEXT_BYTES 16384
 #define RUN_JOBS_MAX   64

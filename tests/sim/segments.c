@@ -4,12 +4,12 @@
  *   own-segment  A leader appends only to a segment that it created in the same leader
  *                epoch.
  *   sorted       The waiting messages of a segment are in their order of delivery. */
-#include "segments.h"
+#include "tests/sim/segments.h"
 
-#include "backlog.h"
+#include "tests/sim/backlog.h"
 #include "base/mem.h"
-#include "checker.h"
-#include "queue/message_history.h"
+#include "tests/sim/checker/checker.h"
+#include "queue/message/message_history.h"
 
 #include <inttypes.h>
 #include <string.h>

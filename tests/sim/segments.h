@@ -1,4 +1,4 @@
-/* The simulator's model of the backlog segments (queue/backlog.h).
+/* The simulator's model of the backlog segments (queue/backlog/backlog.h).
  *
  * A node's state contains only the manifest, so the checks cannot find a paged-out
  * message there. The model therefore records every message that any leader pages out.
@@ -7,8 +7,8 @@
 #ifndef HF_SIM_SEGMENTS_H
 #define HF_SIM_SEGMENTS_H
 
-#include "archive.h"
-#include "queue/backlog.h"
+#include "tests/sim/archive.h"
+#include "queue/backlog/backlog.h"
 
 /* One message in a segment. */
 struct model_message {

@@ -2,7 +2,7 @@
  * then quarters and finally single faults (ddmin), and then halves the parameters of
  * the remaining faults. Each candidate runs in several worlds, because removing a fault
  * changes all later random numbers. */
-#include "runner.h"
+#include "tests/sim/runner.h"
 
 #include "base/mem.h"
 

@@ -18,8 +18,8 @@
 #define HF_SIM_H
 
 #include "base/blob.h"
-#include "mutant.h"
-#include "plan.h"
+#include "tests/sim/mutant/mutant.h"
+#include "tests/sim/plan.h"
 #include "queue/state.h"
 #include "raft/rlog_disk.h"
 #include "replica/replica.h"

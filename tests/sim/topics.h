@@ -9,7 +9,7 @@
 #define HF_SIM_TOPICS_H
 
 #include "rpc/api_request.h"
-#include "sim.h"
+#include "tests/sim/sim.h"
 
 #define NEWS_MESSAGES 400
 #define NEWS_KEYS     3

@@ -12,7 +12,7 @@
 #ifndef HF_SIM_TRANSACTIONS_H
 #define HF_SIM_TRANSACTIONS_H
 
-#include "conn.h"
+#include "tests/sim/conn.h"
 
 #define LEDGER_SOURCE       "ledger-source"
 #define LEDGER_TARGET       "ledger-target"

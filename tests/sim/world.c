@@ -1,13 +1,13 @@
 /* The core of the simulator: virtual time, the event queue, random numbers and the main
  * loop. */
-#include "sim.h"
+#include "tests/sim/sim.h"
 
-#include "base/map.h"
+#include "base/container/map.h"
 #include "base/mem.h"
-#include "checker.h"
-#include "client.h"
-#include "pull.h"
-#include "segments.h"
+#include "tests/sim/checker/checker.h"
+#include "tests/sim/client/client.h"
+#include "tests/sim/pull.h"
+#include "tests/sim/segments.h"
 
 #include <stdarg.h>
 #include <stdio.h>

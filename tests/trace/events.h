@@ -4,7 +4,7 @@
 #define HF_TESTS_TRACE_EVENTS_H
 
 #include "tests/trace/show.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 
 struct stage {
     struct world world;

@@ -7,7 +7,7 @@
  * the expected output of the preceding event. All other lines are events. --update
  * writes the actual output into the file. The last line printed is "N passed, N
  * failed". */
-#include "queue/record_check.h"
+#include "queue/record/record_check.h"
 #include "tests/trace/events.h"
 
 #include <dirent.h>

@@ -1,5 +1,5 @@
 # Unit tests of src/protocol/amqp, which run against a real broker, and of src/protocol/content.
-AMQP_RIG = tests/unit/protocol/amqp/rig.c tests/unit/protocol/amqp/rig.h tests/unit/broker/world.c tests/unit/protocol/sockets.c
+AMQP_RIG = tests/unit/protocol/amqp/rig.c tests/unit/protocol/amqp/rig.h tests/unit/broker/support/world.c tests/unit/protocol/sockets.c
 check_PROGRAMS += tests/unit/test-amqp
 tests_unit_test_amqp_SOURCES = $(AMQP_RIG) \
 	tests/unit/protocol/amqp/main.c \

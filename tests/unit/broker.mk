@@ -2,60 +2,60 @@
 check_PROGRAMS += tests/unit/test-broker
 tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/main.c tests/unit/broker/suites.h \
-	tests/unit/broker/api_helpers.c tests/unit/broker/api_helpers.h \
-	tests/unit/broker/segment_helpers.c tests/unit/broker/segment_helpers.h \
-	tests/unit/broker/model.c tests/unit/broker/model.h \
-	tests/unit/broker/model_events.c \
-	tests/unit/broker/news.c tests/unit/broker/news.h \
-	tests/unit/broker/test_access.c \
-	tests/unit/broker/test_audit.c \
+	tests/unit/broker/support/api_helpers.c tests/unit/broker/support/api_helpers.h \
+	tests/unit/broker/support/segment_helpers.c tests/unit/broker/support/segment_helpers.h \
+	tests/unit/broker/support/model.c tests/unit/broker/support/model.h \
+	tests/unit/broker/support/model_events.c \
+	tests/unit/broker/support/news.c tests/unit/broker/support/news.h \
+	tests/unit/broker/tenant/test_access.c \
+	tests/unit/broker/admin/test_audit.c \
 	tests/unit/broker/test_batch.c \
 	tests/unit/broker/test_bounds.c \
-	tests/unit/broker/test_browser.c \
-	tests/unit/broker/test_bulk.c \
+	tests/unit/broker/delivery/test_browser.c \
+	tests/unit/broker/admin/test_bulk.c \
 	tests/unit/broker/test_api.c \
 	tests/unit/broker/test_clock.c \
 	tests/unit/broker/test_corrupt.c \
-	tests/unit/broker/test_disk_space.c \
+	tests/unit/broker/tenant/test_disk_space.c \
 	tests/unit/broker/test_entry_size.c \
-	tests/unit/broker/test_fence.c \
+	tests/unit/broker/admin/test_fence.c \
 	tests/unit/broker/test_ids.c \
-	tests/unit/broker/test_import.c \
-	tests/unit/broker/test_keys.c \
-	tests/unit/broker/test_late_delete.c \
-	tests/unit/broker/test_lease.c \
-	tests/unit/broker/test_link.c \
+	tests/unit/broker/admin/test_import.c \
+	tests/unit/broker/delivery/test_keys.c \
+	tests/unit/broker/delivery/test_late_delete.c \
+	tests/unit/broker/delivery/test_lease.c \
+	tests/unit/broker/delivery/test_link.c \
 	tests/unit/broker/test_login.c \
 	tests/unit/broker/test_model.c \
-	tests/unit/broker/test_producer.c \
-	tests/unit/broker/test_filter_work.c \
-	tests/unit/broker/test_publish_rate.c \
+	tests/unit/broker/publish/test_producer.c \
+	tests/unit/broker/tenant/test_filter_work.c \
+	tests/unit/broker/tenant/test_publish_rate.c \
 	tests/unit/broker/test_nodes.c \
 	tests/unit/broker/test_paging.c tests/unit/broker/test_paging_keys.c \
-	tests/unit/broker/paging_helpers.c tests/unit/broker/paging_helpers.h \
+	tests/unit/broker/support/paging_helpers.c tests/unit/broker/support/paging_helpers.h \
 	tests/unit/broker/test_rpc.c \
-	tests/unit/broker/test_metadata.c \
+	tests/unit/broker/admin/test_metadata.c \
 	tests/unit/broker/test_queues.c \
-	tests/unit/broker/test_receive.c \
+	tests/unit/broker/delivery/test_receive.c \
 	tests/unit/broker/test_replay.c \
-	tests/unit/broker/test_dispatch.c \
-	tests/unit/broker/test_retry.c \
-	tests/unit/broker/test_admin_jobs.c \
+	tests/unit/broker/delivery/test_dispatch.c \
+	tests/unit/broker/delivery/test_retry.c \
+	tests/unit/broker/tenant/test_admin_jobs.c \
 	tests/unit/broker/test_scan.c \
-	tests/unit/broker/test_admission.c \
-	tests/unit/broker/test_stats.c \
+	tests/unit/broker/publish/test_admission.c \
+	tests/unit/broker/admin/test_stats.c \
 	tests/unit/broker/test_memory.c \
-	tests/unit/broker/test_storage_quota.c \
-	tests/unit/broker/tenant_helpers.c tests/unit/broker/tenant_helpers.h \
-	tests/unit/broker/test_tasks.c \
-	tests/unit/broker/test_selective.c \
-	tests/unit/broker/test_send.c \
+	tests/unit/broker/tenant/test_storage_quota.c \
+	tests/unit/broker/support/tenant_helpers.c tests/unit/broker/support/tenant_helpers.h \
+	tests/unit/broker/admin/test_tasks.c \
+	tests/unit/broker/delivery/test_selective.c \
+	tests/unit/broker/publish/test_send.c \
 	tests/unit/broker/test_bindings.c \
 	tests/unit/broker/test_churn.c \
 	tests/unit/broker/test_client_batch.c \
-	tests/unit/broker/test_transaction.c \
+	tests/unit/broker/publish/test_transaction.c \
 	tests/unit/broker/test_topics.c \
 	tests/unit/broker/test_validation.c \
 	tests/unit/broker/test_work.c \
-	tests/unit/broker/world.c tests/unit/broker/world.h
+	tests/unit/broker/support/world.c tests/unit/broker/support/world.h
 tests_unit_test_broker_LDADD = $(BROKER_LIBS) $(UNIT_LIBS)

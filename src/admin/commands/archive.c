@@ -1,15 +1,15 @@
 /* Implements the archive commands. "status" and "drop" read no files. "verify" and
  * "find" read this node's segment files through archive_scan.h. */
-#include "broker/archive.h"
+#include "broker/topic/archive.h"
 #include "admin/args.h"
 #include "admin/commands/archive_scan.h"
 #include "admin/commands/store_status.h"
 #include "admin/commands/table.h"
 #include "base/mem.h"
-#include "base/plural.h"
-#include "base/text.h"
-#include "queue/envelope.h"
-#include "queue/topic.h"
+#include "base/text/plural.h"
+#include "base/text/text.h"
+#include "queue/topic/envelope.h"
+#include "queue/topic/topic.h"
 #include "replica/storage.h"
 
 #include <inttypes.h>

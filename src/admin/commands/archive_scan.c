@@ -4,7 +4,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "queue/topic.h"
+#include "queue/topic/topic.h"
 #include "replica/storage.h"
 #include "store/disk/dir.h"
 #include "store/listing.h"

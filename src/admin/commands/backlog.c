@@ -1,16 +1,16 @@
 /* Implements the backlog commands.
  *
  * "backlog status" reads no files. "backlog drop" asks the broker to recover the
- * readable messages of a corrupt segment (broker/recovery.h), and backlog_drop_tick()
+ * readable messages of a corrupt segment (broker/backlog/recovery.h), and backlog_drop_tick()
  * waits until that recovery ends. A node runs only one "backlog drop" at a time. */
-#include "queue/backlog.h"
+#include "queue/backlog/backlog.h"
 #include "admin/args.h"
 #include "admin/commands/store_status.h"
 #include "admin/commands/table.h"
-#include "base/plural.h"
-#include "broker/audit.h"
-#include "broker/paging.h"
-#include "broker/recovery.h"
+#include "base/text/plural.h"
+#include "broker/admin/audit.h"
+#include "broker/backlog/paging.h"
+#include "broker/backlog/recovery.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
 #include "replica/storage.h"

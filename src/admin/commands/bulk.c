@@ -7,10 +7,10 @@
 #include "admin/commands/bulk.h"
 
 #include "admin/authz.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/mem.h"
-#include "broker/operate.h"
-#include "queue/bulk.h"
+#include "broker/admin/operate.h"
+#include "queue/message/bulk.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,7 +4,7 @@
 #define HF_ADMIN_COMMANDS_BULK_H
 
 #include "admin/commands/task.h"
-#include "broker/operate.h"
+#include "broker/admin/operate.h"
 
 /* Storage for a parsed --filter. The message key and the failure text in struct bulk
  * point into it. */
@@ -22,7 +22,7 @@ bool command_read_bulk_filter(struct command *command,
 /* Redrives or purges the messages that match the options. Takes ownership of the
  * command. Each record is committed before the next is proposed, and other work runs in
  * between. The reply follows the last record. states is a mask of the BULK_STATE_
- * values in queue/bulk.h. */
+ * values in queue/message/bulk.h. */
 void command_bulk(struct command *command, bool is_redrive, uint8_t states);
 /* Starts a redrive or move as a background task, using --queue, --filter, --count,
  * --rate and --to. Takes ownership of the command and replies with the new task. */

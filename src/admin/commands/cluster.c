@@ -2,7 +2,7 @@
  * transfer leadership. */
 #include "admin/args.h"
 #include "admin/commands/table.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/log.h"
 #include "base/version.h"
 #include "node/members.h"

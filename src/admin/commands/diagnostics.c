@@ -12,13 +12,13 @@
 #include "admin/commands/table.h"
 #include "admin/commands/tags.h"
 #include "admin/commands/task.h"
-#include "broker/message_history.h"
-#include "broker/scan.h"
+#include "broker/admin/message_history.h"
+#include "broker/backlog/scan.h"
 #include "diagnostics/browse.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
-#include "queue/bulk.h"
-#include "queue/subscription.h"
+#include "queue/message/bulk.h"
+#include "queue/topic/subscription.h"
 
 #include <stdlib.h>
 #include <string.h>

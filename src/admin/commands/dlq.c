@@ -2,15 +2,15 @@
 #include "admin/authz.h"
 #include "admin/commands/bulk.h"
 #include "admin/commands/table.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/mem.h"
 #include "base/minmax.h"
-#include "base/printable.h"
-#include "broker/dead_letters.h"
-#include "broker/scan.h"
+#include "base/text/printable.h"
+#include "broker/delivery/dead_letters.h"
+#include "broker/backlog/scan.h"
 #include "diagnostics/reasons.h"
-#include "queue/bulk.h"
-#include "queue/message_history.h"
+#include "queue/message/bulk.h"
+#include "queue/message/message_history.h"
 
 /* `dlq groups` stops after this many dead letters or after this time. */
 #define GROUPS_SCANNED_MAX   100000

@@ -1,18 +1,18 @@
 /* Implements the admin command "queue fence". While holdfastctl moves a queue or topic
  * to another cluster, it sends this command to the source cluster to read or change the
- * phase of the move (broker/fence.h). Each request is idempotent. A request that
+ * phase of the move (broker/admin/fence.h). Each request is idempotent. A request that
  * changes the phase includes the id of the move, so a delayed request cannot affect a
  * later move of the same queue. */
-#include "broker/fence.h"
+#include "broker/admin/fence.h"
 #include "admin/args.h"
 #include "admin/authz.h"
 #include "admin/commands/table.h"
 #include "base/mem.h"
-#include "broker/access.h"
-#include "queue/access.h"
+#include "broker/tenant/access.h"
+#include "queue/tenant/access.h"
 #include "queue/fence.h"
-#include "queue/subscription.h"
-#include "queue/topic.h"
+#include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
 
 #include <string.h>
 
@@ -24,7 +24,7 @@ put_id(struct json_writer *w, const char *name, const struct uuid *id)
     json_put_string(w, name, text);
 }
 
-/* Returns true if a subscription to q would become suspended without the access key (broker/grants.h). */
+/* Returns true if a subscription to q would become suspended without the access key (broker/tenant/grants.h). */
 static bool
 depends_on_key(const struct queue *q, struct slice id)
 {

@@ -1,11 +1,11 @@
 /* Implements the commands through which holdfastctl imports a queue or topic into a
- * running cluster (broker/import.h). holdfastctl sends the serialized queue or topic to
+ * running cluster (broker/admin/import.h). holdfastctl sends the serialized queue or topic to
  * the leader in chunks, as base64 arguments. */
-#include "broker/import.h"
+#include "broker/admin/import.h"
 
 #include "admin/args.h"
 #include "admin/commands/table.h"
-#include "base/text.h"
+#include "base/text/text.h"
 
 /* Replies with the import's progress, or with the error `code` if that is not 0. Frees
  * p->notes. */

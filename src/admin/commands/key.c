@@ -8,13 +8,13 @@
 #include "admin/commands/key_quotas.h"
 #include "admin/commands/table.h"
 #include "auth/auth.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/mem.h"
-#include "base/text.h"
-#include "broker/access.h"
-#include "broker/audit.h"
+#include "base/text/text.h"
+#include "broker/tenant/access.h"
+#include "broker/admin/audit.h"
 #include "node/members.h"
-#include "queue/access.h"
+#include "queue/tenant/access.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Parses and displays the quotas of access keys. */
 #include "admin/commands/key_quotas.h"
 
-#include "broker/quota.h"
+#include "broker/tenant/quota.h"
 #include "node/parts.h"
 
 #include <inttypes.h>

@@ -3,8 +3,8 @@
 #define HF_ADMIN_COMMANDS_KEY_QUOTAS_H
 
 #include "admin/socket.h"
-#include "base/json.h"
-#include "queue/tenant.h"
+#include "base/json/json.h"
+#include "queue/tenant/tenant.h"
 
 /* Applies the QUOTA=VALUE arguments that follow the key's name to *quotas. On failure, sends an
  * error reply, frees the command and returns false. */

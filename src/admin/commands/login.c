@@ -8,9 +8,9 @@
 #include "admin/args.h"
 #include "admin/commands/table.h"
 #include "auth/auth.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/mem.h"
-#include "broker/operate.h"
+#include "broker/admin/operate.h"
 
 #include <stdio.h>
 #include <string.h>

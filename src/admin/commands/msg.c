@@ -3,14 +3,14 @@
 #include "admin/authz.h"
 #include "admin/commands/bulk.h"
 #include "admin/commands/table.h"
-#include "base/json.h"
-#include "base/plural.h"
-#include "base/printable.h"
-#include "broker/dead_letters.h"
-#include "broker/message_history.h"
-#include "broker/scan.h"
-#include "queue/bulk.h"
-#include "queue/message_history.h"
+#include "base/json/json.h"
+#include "base/text/plural.h"
+#include "base/text/printable.h"
+#include "broker/delivery/dead_letters.h"
+#include "broker/admin/message_history.h"
+#include "broker/backlog/scan.h"
+#include "queue/message/bulk.h"
+#include "queue/message/message_history.h"
 
 #include <string.h>
 

@@ -6,12 +6,12 @@
 #include "admin/commands/table.h"
 #include "admin/commands/tags.h"
 #include "admin/commands/topic.h"
-#include "broker/dead_letters.h"
+#include "broker/delivery/dead_letters.h"
 #include "diagnostics/report.h"
 #include "queue/fence.h"
-#include "queue/ledger.h"
-#include "queue/subscription.h"
-#include "queue/topic.h"
+#include "queue/message/ledger.h"
+#include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
 
 #include <string.h>
 

@@ -5,10 +5,10 @@
 #include "admin/args.h"
 #include "admin/authz.h"
 #include "admin/commands/table.h"
-#include "broker/authz.h"
-#include "broker/dead_letters.h"
-#include "broker/events.h"
-#include "broker/operate.h"
+#include "broker/tenant/authz.h"
+#include "broker/delivery/dead_letters.h"
+#include "broker/admin/events.h"
+#include "broker/admin/operate.h"
 #include "protocol/websocket/request.h"
 
 #include <string.h>

@@ -3,9 +3,9 @@
  * consumer can resume the session with it. */
 #include "admin/args.h"
 #include "admin/commands/table.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/mem.h"
-#include "broker/operate.h"
+#include "broker/admin/operate.h"
 #include "diagnostics/consumers.h"
 
 /* A list ends when its JSON reaches this size, because the JSON and the text together must

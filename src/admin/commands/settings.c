@@ -7,10 +7,10 @@
 #include "admin/authz.h"
 #include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
-#include "base/plural.h"
-#include "broker/metadata.h"
-#include "broker/retry.h"
-#include "broker/topics.h"
+#include "base/text/plural.h"
+#include "broker/admin/metadata.h"
+#include "broker/delivery/retry.h"
+#include "broker/topic/topics.h"
 #include "rpc/error.h"
 
 #include <stdio.h>

@@ -3,7 +3,7 @@
 #define HF_ADMIN_COMMANDS_STORE_STATUS_H
 
 #include "admin/socket.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "broker/segments.h"
 
 /* Writes the array "nodes" with each member's latest report on one of its stores, and appends

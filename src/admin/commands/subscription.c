@@ -10,11 +10,11 @@
 #include "admin/commands/table.h"
 #include "admin/commands/task.h"
 #include "admin/commands/topic.h"
-#include "base/plural.h"
-#include "base/text.h"
-#include "broker/dead_letters.h"
-#include "broker/grants.h"
-#include "broker/topics.h"
+#include "base/text/plural.h"
+#include "base/text/text.h"
+#include "broker/delivery/dead_letters.h"
+#include "broker/tenant/grants.h"
+#include "broker/topic/topics.h"
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #include "admin/commands/table.h"
 
 #include "admin/commands/archive_scan.h"
-#include "base/json.h"
+#include "base/json/json.h"
 
 void
 handle_command_list(struct command *command)

@@ -4,7 +4,7 @@
 
 #include "admin/authz.h"
 #include "admin/commands/table.h"
-#include "broker/metadata.h"
+#include "broker/admin/metadata.h"
 
 #include <string.h>
 

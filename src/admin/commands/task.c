@@ -6,8 +6,8 @@
 
 #include "admin/authz.h"
 #include "admin/commands/table.h"
-#include "base/plural.h"
-#include "broker/dead_letters.h"
+#include "base/text/plural.h"
+#include "broker/delivery/dead_letters.h"
 
 #include <string.h>
 

@@ -6,8 +6,8 @@
 #include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
 #include "admin/commands/task.h"
-#include "base/plural.h"
-#include "broker/topics.h"
+#include "base/text/plural.h"
+#include "broker/topic/topics.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Reads members and array elements from JSON replies. */
 #include "ctl/cli/answer.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 
 #include <string.h>
 

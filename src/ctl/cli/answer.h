@@ -2,7 +2,7 @@
 #ifndef HF_CTL_CLI_ANSWER_H
 #define HF_CTL_CLI_ANSWER_H
 
-#include "base/json.h"
+#include "base/json/json.h"
 
 /* Parses text into o, which must have been initialized with json_object_init(). Returns
  * false if text is not a JSON object in valid UTF-8. */

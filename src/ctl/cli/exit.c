@@ -1,7 +1,7 @@
 /* Maps each kind of failure to an exit code and an error message. */
 #include "ctl/cli/exit.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 #include "client/wsclient.h"
 #include "ctl/cli/answer.h"
 

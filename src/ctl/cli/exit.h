@@ -3,7 +3,7 @@
 #ifndef HF_CTL_CLI_EXIT_H
 #define HF_CTL_CLI_EXIT_H
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "ctl/cli/options.h"
 #include "rpc/error.h"
 

@@ -1,9 +1,9 @@
 /* Prints the results, errors and confirmation prompts of holdfastctl commands. */
 #include "ctl/cli/output.h"
 
-#include "base/json.h"
-#include "base/printable.h"
-#include "base/text.h"
+#include "base/json/json.h"
+#include "base/text/printable.h"
+#include "base/text/text.h"
 #include "ctl/cli/options.h"
 
 #include <stdarg.h>

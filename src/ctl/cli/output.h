@@ -3,7 +3,7 @@
  * is saved, and ctl_end() writes it as that document if the command wrote none.
  *
  * Replies can contain text that any client has written. All output must therefore go through
- * the functions of this header, which escape control characters (base/printable.h). */
+ * the functions of this header, which escape control characters (base/text/printable.h). */
 #ifndef HF_CTL_CLI_OUTPUT_H
 #define HF_CTL_CLI_OUTPUT_H
 

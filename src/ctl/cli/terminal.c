@@ -2,7 +2,7 @@
  * characters are rare in queue names and ids. */
 #include "ctl/cli/terminal.h"
 
-#include "base/printable.h"
+#include "base/text/printable.h"
 
 #include <stdio.h>
 #include <string.h>

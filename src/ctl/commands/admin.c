@@ -3,7 +3,7 @@
  * admin_bulk.c. */
 #include "ctl/commands/admin.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 #include "base/uuid.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"

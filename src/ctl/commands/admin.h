@@ -4,7 +4,7 @@
 #ifndef HF_CTL_COMMANDS_ADMIN_H
 #define HF_CTL_COMMANDS_ADMIN_H
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "client/wsclient.h"
 #include "ctl/cli/handlers.h"
 #include "ctl/transport/socket.h"

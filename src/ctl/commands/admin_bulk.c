@@ -1,8 +1,8 @@
 /* Implements redrive and purge over WebSocket. A bulk operation is a single
  * command on the control socket, but here it needs one request per step. */
 #include "base/limits.h"
-#include "base/plural.h"
-#include "base/text.h"
+#include "base/text/plural.h"
+#include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/progress.h"
 #include "ctl/commands/admin.h"

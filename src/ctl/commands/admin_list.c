@@ -1,7 +1,7 @@
 /* Implements the commands whose replies contain CSV: message lists, counters,
  * statistics and usage. */
-#include "base/mask.h"
-#include "base/text.h"
+#include "base/text/mask.h"
+#include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/terminal.h"
 #include "ctl/commands/admin.h"

@@ -1,7 +1,7 @@
 /* Runs a node command over WebSocket. The command line becomes a request with
  * "cmd":"NOUN VERB" (holdfast-protocol(7)), and the reply is converted to the control
  * socket's format. */
-#include "base/text.h"
+#include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/admin.h"

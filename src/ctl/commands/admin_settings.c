@@ -1,8 +1,8 @@
 /* Implements queue show and queue set over WebSocket, with the getcfg and setcfg
  * requests of the base protocol. The server therefore allows exactly what it allows for
  * those requests. The output uses the field names of the server's own commands. */
-#include "base/nearest.h"
-#include "base/text.h"
+#include "base/text/nearest.h"
+#include "base/text/text.h"
 #include "ctl/commands/admin.h"
 #include "ctl/transport/login.h"
 

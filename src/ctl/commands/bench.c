@@ -3,7 +3,7 @@
  * after --count messages or --seconds, and prints the rates and the latency from
  * publish to confirmation. */
 #include "base/mem.h"
-#include "base/plural.h"
+#include "base/text/plural.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/admin.h"

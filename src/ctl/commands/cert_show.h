@@ -2,7 +2,7 @@
 #ifndef HF_CTL_COMMANDS_CERT_SHOW_H
 #define HF_CTL_COMMANDS_CERT_SHOW_H
 
-#include "base/json.h"
+#include "base/json/json.h"
 
 /* Describes up to 32 certificates in a PEM string. Writes a JSON array called key to w,
  * and appends readable lines to text. Returns the number of certificates described. */

@@ -4,10 +4,10 @@
  * command again resumes the change. */
 #include "base/cert.h"
 #include "base/file.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/mem.h"
 #include "base/now.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/cli/progress.h"

@@ -4,9 +4,9 @@
  * nodes, so a leader change or a lost request causes no gaps or duplicates. */
 #include "ctl/commands/admin.h"
 
-#include "base/calendar.h"
+#include "base/text/calendar.h"
 #include "base/now.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/cli/terminal.h"

@@ -1,9 +1,9 @@
 /* Converts each NAME=VALUE term of --filter into a member of a request. */
 #include "ctl/commands/filter.h"
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -9,8 +9,8 @@
 
 #include "base/limits.h"
 #include "base/now.h"
-#include "base/plural.h"
-#include "base/text.h"
+#include "base/text/plural.h"
+#include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/cli/progress.h"

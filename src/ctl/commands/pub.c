@@ -1,7 +1,7 @@
 /* Implements pub, which publishes its argument or each line of standard input. Each
  * message is confirmed before the next is sent, so no line after a failed one is
  * stored. */
-#include "base/text.h"
+#include "base/text/text.h"
 #include "base/topic_name.h"
 #include "client/message.h"
 #include "client/publisher.h"

@@ -5,7 +5,7 @@
  * certificate may not be running, and an access key must not be able to replace a node's
  * TLS keys. */
 #include "base/file.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/commands.h"

@@ -2,8 +2,8 @@
  * This file works in memory and prints nothing. */
 #include "ctl/commands/setup_bundle.h"
 
-#include "base/json.h"
-#include "base/text.h"
+#include "base/json/json.h"
+#include "base/text/text.h"
 #include "command/table.h"
 #include "ctl/cli/answer.h"
 

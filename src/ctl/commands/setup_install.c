@@ -12,7 +12,7 @@
  * certificate shares one file with its private key, so a renewal cannot leave a
  * certificate with the wrong key. */
 #include "base/file.h"
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/now.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/commands.h"

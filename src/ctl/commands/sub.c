@@ -1,6 +1,6 @@
 /* Implements sub, which prints and acknowledges messages until it is interrupted,
  * reaches --count or cannot write its output. */
-#include "base/text.h"
+#include "base/text/text.h"
 #include "ctl/cli/interrupt.h"
 #include "ctl/commands/commands.h"
 #include "ctl/transport/library.h"

@@ -2,8 +2,8 @@
  * current context. Files are replaced atomically by renaming a temporary file. */
 #include "ctl/transport/context.h"
 
-#include "base/json.h"
-#include "base/text.h"
+#include "base/json/json.h"
+#include "base/text/text.h"
 #include "client/connect.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"

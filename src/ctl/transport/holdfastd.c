@@ -1,8 +1,8 @@
 /* Locates and runs holdfastd, and collects its output. */
 #include "ctl/transport/holdfastd.h"
 
-#include "base/json.h"
-#include "base/text.h"
+#include "base/json/json.h"
+#include "base/text/text.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -2,7 +2,7 @@
  * documents the order in which sources are searched. */
 #include "ctl/transport/login.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 #include "client/connect.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"

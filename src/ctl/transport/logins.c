@@ -2,7 +2,7 @@
 #include "ctl/transport/logins.h"
 
 #include "base/file.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "client/fields.h"
 
 #include <string.h>

@@ -2,8 +2,8 @@
  * options meant for the node. A reply is one line of JSON. */
 #include "ctl/transport/socket.h"
 
-#include "base/json.h"
-#include "base/text.h"
+#include "base/json/json.h"
+#include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/progress.h"
 #include "ctl/transport/https.h"

@@ -314,7 +314,7 @@ client_of(const struct rpc_msg *rpc)
 }
 
 /* Returns true if rpc closes a link or rejects a request because the queue is being
- * moved or imported (broker/fence.h). */
+ * moved or imported (broker/admin/fence.h). */
 static bool
 is_for_fenced_queue(const struct rpc_msg *rpc)
 {

@@ -1,7 +1,7 @@
 /* Declares the private types and functions of the AMQP protocol: a connection, its
  * sessions and their links. All functions run on the connection's network thread.
  *
- * Each link is a separate client of the broker (broker/link.h). A producer is a link on
+ * Each link is a separate client of the broker (broker/client/link.h). A producer is a link on
  * which the client sends, and a consumer is a link on which the client receives. The
  * server uses the client's channel and handle numbers as its own. Each file calls only
  * the files below it:
@@ -23,7 +23,7 @@
 #ifndef HF_PROTOCOL_AMQP_INTERNAL_H
 #define HF_PROTOCOL_AMQP_INTERNAL_H
 
-#include "base/tree.h"
+#include "base/container/tree.h"
 #include "protocol/amqp/address.h"
 #include "protocol/amqp/amqp.h"
 #include "protocol/amqp/encode.h"
@@ -47,7 +47,7 @@
 
 /* Each link of a connection is a client of the broker and has a client index. This
  * index, which is higher than that of any link, identifies the connection's own
- * registration with the leader (broker/connection.h). */
+ * registration with the leader (broker/client/connection.h). */
 #define AMQP_REGISTRATION_CLIENT (RPC_CLIENTS - 1)
 
 /* A connection passes through HEADER, SASL, HEADER, OPENING and OPEN. Without SASL, it
@@ -253,7 +253,7 @@ struct amqp {
         desired_capabilities; /* The AMQP_CAP_* bits from the client's open frame. */
     struct uuid container;    /* See node_fields.container. */
     /* True once this connection has asked the leader to track it, for example to
-     * keep its JMS client id unique (broker/connection.h). */
+     * keep its JMS client id unique (broker/client/connection.h). */
     bool is_registered;
     bool is_duplicate;        /* True if the leader has rejected the container id. */
     uint32_t max_frame_bytes; /* The size limit for frames to the client. */

@@ -2,7 +2,7 @@
 #ifndef HF_PROTOCOL_AMQP_LINK_H
 #define HF_PROTOCOL_AMQP_LINK_H
 
-#include "base/tree.h"
+#include "base/container/tree.h"
 #include "protocol/amqp/error.h"
 #include "rpc/rpc.h"
 

@@ -2,8 +2,8 @@
  * table. */
 #include "protocol/amqp/message.h"
 
-#include "base/json.h"
-#include "base/text.h"
+#include "base/json/json.h"
+#include "base/text/text.h"
 #include "protocol/amqp/encode.h"
 #include "protocol/content/content.h"
 #include "protocol/content/system_attributes.h"

@@ -4,9 +4,9 @@
  * invalidate the slices that point into the buffer. */
 #include "protocol/content/content.h"
 
-#include "base/json_walk.h"
+#include "base/json/json_walk.h"
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "encoding/amqp_sections.h"
 #include "encoding/smq_block.h"
 #include "encoding/sqs_block.h"

@@ -6,8 +6,8 @@
  * that does not exist. Every attempt to verify the signature fails (decision 125). */
 #include "protocol/content/notification.h"
 
-#include "base/calendar.h"
-#include "base/text.h"
+#include "base/text/calendar.h"
+#include "base/text/text.h"
 #include "base/topic_name.h"
 #include "encoding/sqs_block.h"
 

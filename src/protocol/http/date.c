@@ -1,7 +1,7 @@
 /* Converts between the date formats of HTTP and Unix time. */
 #include "protocol/http/date.h"
 
-#include "base/calendar.h"
+#include "base/text/calendar.h"
 
 #include <string.h>
 

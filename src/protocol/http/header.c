@@ -2,7 +2,7 @@
  * src/protocol/websocket/handshake.c interpret them. */
 #include "protocol/http/header.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 
 #include <string.h>
 

@@ -9,7 +9,7 @@
 #include "protocol/http/xml.h"
 
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 
 #include <assert.h>
 #include <expat.h>

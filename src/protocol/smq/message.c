@@ -3,7 +3,7 @@
 #include "protocol/smq/internal.h"
 
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/content/system_attributes.h"
 
 #include <string.h>

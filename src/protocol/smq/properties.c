@@ -7,7 +7,7 @@
  * contains such a property. */
 #include "protocol/smq/internal.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 #include "encoding/smq_block.h"
 #include "protocol/http/header.h"
 

@@ -2,7 +2,7 @@
  * namespace, and errors. */
 #include "protocol/smq/internal.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 
 bool
 smq_is_text(struct slice bytes)

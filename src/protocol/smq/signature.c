@@ -20,7 +20,7 @@
  * Both versions cover the body only through Content-MD5, which is optional. */
 #include "protocol/smq/signature.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/http/date.h"
 #include "protocol/http/header.h"
 

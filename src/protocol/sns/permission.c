@@ -1,7 +1,7 @@
 /* Implements AddPermission and RemovePermission, which edit the attribute Policy of a topic. The
  * policy is stored for clients that read it back. It has no effect, because only the permissions
  * of access keys control access. */
-#include "base/json.h"
+#include "base/json/json.h"
 #include "protocol/sns/internal.h"
 #include "protocol/sqs/internal.h"
 

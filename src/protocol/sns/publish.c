@@ -7,8 +7,8 @@
  *
  * An invalid entry rejects its whole batch, as in SNS. A batch can partly succeed only
  * if the broker lacks the capacity for some entries. */
-#include "base/json_walk.h"
-#include "base/text.h"
+#include "base/json/json_walk.h"
+#include "base/text/text.h"
 #include "protocol/content/notification.h"
 #include "protocol/sns/internal.h"
 #include "protocol/sqs/internal.h"
@@ -153,7 +153,7 @@ select_message(struct sns_exchange *e, struct slice *body)
 }
 
 /* Returns the value of the named attribute for use as the message's kind or subject (a
- * label, see queue/envelope.h). Returns an empty slice if the value is not a valid
+ * label, see queue/topic/envelope.h). Returns an empty slice if the value is not a valid
  * label. That is not an error, because SNS allows any value in the attributes "kind"
  * and "topic". */
 static struct slice

@@ -1,5 +1,5 @@
 /* Parses the parameters that several SNS actions share, and creates API requests. */
-#include "base/json_walk.h"
+#include "base/json/json_walk.h"
 #include "protocol/sns/internal.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
 /* Writes the errors and the outer elements of SNS and STS responses. */
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/sns/internal.h"
 
 #include <stdarg.h>

@@ -1,8 +1,8 @@
 /* Implements the SNS actions on subscriptions. Only the protocol sqs is supported. The broker checks
- * the permissions for these actions (broker/api_subscription.c). */
-#include "base/calendar.h"
-#include "base/json.h"
-#include "base/text.h"
+ * the permissions for these actions (broker/api/api_subscription.c). */
+#include "base/text/calendar.h"
+#include "base/json/json.h"
+#include "base/text/text.h"
 #include "filter/predicate.h"
 #include "protocol/sns/internal.h"
 #include "protocol/sqs/internal.h"

@@ -2,8 +2,8 @@
  *
  * An attribute that has an effect is a setting of the topic. The other attributes are stored in
  * the topic's metadata (queue/metadata_fields.h), and are returned as the client gave them. */
-#include "base/calendar.h"
-#include "base/json.h"
+#include "base/text/calendar.h"
+#include "base/json/json.h"
 #include "protocol/sns/internal.h"
 #include "protocol/sqs/internal.h"
 

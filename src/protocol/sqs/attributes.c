@@ -4,7 +4,7 @@
  * them needs no conversion. */
 #include "protocol/sqs/attributes.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/http/xml.h"
 
 #include <stdlib.h>

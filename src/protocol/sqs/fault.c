@@ -1,7 +1,7 @@
 /* Holds the table of SQS errors and maps the broker's failure codes to them. */
 #include "protocol/sqs/fault.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/http/xml.h"
 #include "rpc/api_request.h"
 #include "rpc/error.h"

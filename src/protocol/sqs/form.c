@@ -1,7 +1,7 @@
 /* Splits and decodes the parameters of a query protocol request. */
 #include "protocol/sqs/form.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 
 #include <string.h>
 

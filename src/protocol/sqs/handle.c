@@ -3,8 +3,8 @@
 #include "protocol/sqs/handle.h"
 
 #include "base/crc32c.h"
-#include "base/json_walk.h"
-#include "base/text.h"
+#include "base/json/json_walk.h"
+#include "base/text/text.h"
 #include "protocol/sqs/internal.h"
 
 #include <string.h>

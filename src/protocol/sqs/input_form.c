@@ -2,7 +2,7 @@
  * "SendMessageBatchRequestEntry.2.MessageBody". */
 #include "protocol/sqs/input.h"
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "protocol/sqs/form.h"
 #include "protocol/sqs/internal.h"
 #include "protocol/sqs/members.h"

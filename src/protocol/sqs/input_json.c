@@ -5,8 +5,8 @@
  * surrogate becomes invalid UTF-8, which the later validation of the text rejects. */
 #include "protocol/sqs/input.h"
 
-#include "base/json_walk.h"
-#include "base/text.h"
+#include "base/json/json_walk.h"
+#include "base/text/text.h"
 #include "protocol/sqs/members.h"
 
 #include <string.h>

@@ -5,7 +5,7 @@
  * protocol request is escaped first if necessary. */
 #include "protocol/sqs/outgoing.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 
 /* Returns the body in JSON-escaped form, which may be borrowed from `scratch`. */
 static struct slice

@@ -1,7 +1,7 @@
 /* Implements the JSON form and the XML form of each part of a response. */
 #include "protocol/sqs/output.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/http/hash.h"
 #include "protocol/http/xml.h"
 

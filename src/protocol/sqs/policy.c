@@ -2,8 +2,8 @@
  * which edit the attribute Policy. */
 #include "protocol/sqs/policy.h"
 
-#include "base/json_walk.h"
-#include "base/text.h"
+#include "base/json/json_walk.h"
+#include "base/text/text.h"
 #include "protocol/sqs/internal.h"
 
 #include <string.h>

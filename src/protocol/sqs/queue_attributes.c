@@ -4,7 +4,7 @@
  * share. The others are stored as text in the queue's metadata (queue/metadata_fields.h). */
 #include "protocol/sqs/queue_attributes.h"
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "protocol/http/header.h"
 #include "protocol/sqs/policy.h"
 

@@ -1,6 +1,6 @@
 /* Implements ReceiveMessage and the actions that take receipt handles: DeleteMessage,
  * ChangeMessageVisibility and their batch forms. */
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/content/system_attributes.h"
 #include "protocol/http/xml.h"
 #include "protocol/sqs/attributes.h"

@@ -2,7 +2,7 @@
  * checks the number of tags that a queue ends up with. */
 #include "protocol/sqs/internal.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 
 static struct sqs_error
 check_tag(struct slice key, struct slice value)

@@ -7,7 +7,7 @@
 #include "protocol/websocket/batch.h"
 
 #include "base/minmax.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/websocket/fields.h"
 
 #define KNOWN_FLAGS (2 * WS_BATCH_ATTRIBUTES - 1)

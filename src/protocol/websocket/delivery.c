@@ -4,7 +4,7 @@
  *
  * A message is formatted for each delivery, so the space for its usual fields is
  * reserved in one step and the fields are then copied in. */
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/content/content.h"
 #include "protocol/content/system_attributes.h"
 #include "protocol/websocket/batch.h"

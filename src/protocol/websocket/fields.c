@@ -1,7 +1,7 @@
 /* Reads the individual JSON fields of a request. */
 #include "protocol/websocket/fields.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 
 bool
 request_read_json(struct request_parser *p, bool is_text, struct slice payload)

@@ -22,7 +22,7 @@
 #include "protocol/websocket/frame.h"
 
 #include "base/mem.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/websocket/deflate.h"
 #include "protocol/websocket/reserve.h"
 

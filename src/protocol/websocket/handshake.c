@@ -10,7 +10,7 @@
 #include "protocol/websocket/handshake.h"
 
 #include "base/limits.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/http/header.h"
 #include "protocol/websocket/extensions.h"
 

@@ -10,7 +10,7 @@
 #include "protocol/websocket/reply.h"
 
 #include "base/log.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/websocket/put.h"
 #include "protocol/websocket/reason.h"
 #include "rpc/transaction.h"

@@ -7,7 +7,7 @@
 #ifndef HF_PROTOCOL_WEBSOCKET_REQUEST_H
 #define HF_PROTOCOL_WEBSOCKET_REQUEST_H
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "rpc/rpc.h"
 
 /* The connection, role, queue type and mode that the login established. */

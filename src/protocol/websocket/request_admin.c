@@ -1,6 +1,6 @@
 /* Parses the admin commands (holdfast-protocol(7), ADMINISTRATION). A table maps each
  * command to the function that reads its fields. */
-#include "base/calendar.h"
+#include "base/text/calendar.h"
 #include "protocol/websocket/fields.h"
 
 #include <string.h>

@@ -5,9 +5,9 @@
  * Publishing is the most frequent request, so it takes one pass over the fields and one
  * copy of the body. A JSON body is stored exactly as received, with its escapes. Plain
  * text and binary frames are converted to that form here. */
-#include "base/json_walk.h"
+#include "base/json/json_walk.h"
 #include "base/minmax.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "protocol/websocket/fields.h"
 #include "protocol/websocket/reserve.h"
 

@@ -7,7 +7,7 @@
  * The request must acknowledge at least one message. A message can be acknowledged only
  * once, so a client that has lost the reply can repeat the request without publishing
  * twice. */
-#include "base/json_walk.h"
+#include "base/json/json_walk.h"
 #include "protocol/websocket/fields.h"
 #include "rpc/transaction.h"
 

@@ -2,8 +2,8 @@
 #include "store/disk/dir.h"
 
 #include "base/log.h"
-#include "queue/backlog_fields.h"
-#include "queue/topic.h"
+#include "queue/backlog/backlog_fields.h"
+#include "queue/topic/topic.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -2,7 +2,7 @@
  * and then sleeps. */
 #include "store/disk/thread.h"
 
-#include "base/list.h"
+#include "base/container/list.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/now.h"

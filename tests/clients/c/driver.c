@@ -2,7 +2,7 @@
  * prints each event as a line of JSON. ../README.md specifies its interface.
  *
  * Usage: driver publish|consume|declare NAME=VALUE... */
-#include "base/json.h"
+#include "base/json/json.h"
 #include "client/holdfast.h"
 
 #include <pthread.h>

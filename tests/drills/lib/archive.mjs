@@ -5,8 +5,8 @@ import { mkdtempSync, readFileSync, rmSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
-import { Cluster, root, until } from "../../e2e/lib.mjs";
-import { Topics } from "../../e2e/subscriptions.mjs";
+import { Cluster, root, until } from "../../e2e/lib/lib.mjs";
+import { Topics } from "../../e2e/lib/subscriptions.mjs";
 
 const run = promisify(execFile);
 const body = "x".repeat(50000);
@@ -14,7 +14,7 @@ const body = "x".repeat(50000);
 for (const nodes of [[1], [1, 2, 3]]) describe(`${nodes.length} nodes`, () => {
   const t = new Topics();
   const cluster = t.cluster = new Cluster();
-  const power = (verb, ...args) => run(join(root, "tests/drills/lib/power.sh"), [verb, cluster.dir, ...args]);
+  const power = (verb, ...args) => run(join(root, "tests/drills/lib/support/power.sh"), [verb, cluster.dir, ...args]);
   const publish = async (hundreds) => { while (hundreds-- > 0) await t.publish("news", Array(100).fill({ body })); };
   const same = (some = nodes) => until(async () => {
     const hashes = new Set();

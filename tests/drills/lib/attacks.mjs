@@ -2,8 +2,8 @@
 // fails. Its prepare(trial) is not measured, and its `settings` go into the configuration of every node. hostile.mjs
 // defines Trial and the checks that apply to all cases.
 import assert from "node:assert/strict";
-import { sleep, until } from "../../e2e/lib.mjs";
-import { elements, httpRequest, outcome, smqRequest, sqsRequest } from "../../e2e/sqs_smq.mjs";
+import { sleep, until } from "../../e2e/lib/lib.mjs";
+import { elements, httpRequest, outcome, smqRequest, sqsRequest } from "../../e2e/lib/sqs_smq.mjs";
 
 export const MIB = 1 << 20;
 export const ATTACK_MS = 4000;

@@ -1,9 +1,9 @@
-// The admin port cases of tests/drills/hostile, in the format of attacks.mjs. tests/e2e/admin_port.test.mjs tests the
+// The admin port cases of tests/drills/hostile, in the format of attacks.mjs. tests/e2e/admin/admin_port.test.mjs tests the
 // permissions of single requests.
 import assert from "node:assert/strict";
-import { Api } from "../../e2e/api.mjs";
-import { sleep } from "../../e2e/lib.mjs";
-import { httpRequest } from "../../e2e/sqs_smq.mjs";
+import { Api } from "../../e2e/lib/api.mjs";
+import { sleep } from "../../e2e/lib/lib.mjs";
+import { httpRequest } from "../../e2e/lib/sqs_smq.mjs";
 import { ATTACK_MS, MIB, dump, hammer, repeated } from "./attacks.mjs";
 
 const CROWD = 10000;

@@ -3,8 +3,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { run } from "./cluster.mjs";
-import { ResumingClient } from "./resuming_client.mjs";
+import { run } from "./support/cluster.mjs";
+import { ResumingClient } from "./support/resuming_client.mjs";
 
 const { values: arg } = parseArgs({ options: { dir: { type: "string" }, net: { type: "string" }, count: { type: "string" } } });
 const EVERY_MS = 20; // The publish interval.

@@ -7,8 +7,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { Link } from "./client.mjs";
-import { Cluster, run } from "./cluster.mjs";
+import { Link } from "./support/client.mjs";
+import { Cluster, run } from "./support/cluster.mjs";
 
 const { values: arg, positionals } = parseArgs({
   allowPositionals: true,

@@ -6,11 +6,11 @@ import { closeSync, existsSync, openSync, readFileSync, rmSync, statSync, trunca
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { Rng } from "./rng.mjs";
+import { Rng } from "./support/rng.mjs";
 import { RESIDENT_BYTES, segmentCounts, segmentFiles } from "./backlog.mjs";
-import { makeBody, readBody } from "./body.mjs";
-import { Link } from "./client.mjs";
-import { Cluster, run } from "./cluster.mjs";
+import { makeBody, readBody } from "./support/body.mjs";
+import { Link } from "./support/client.mjs";
+import { Cluster, run } from "./support/cluster.mjs";
 
 const { values: arg } = parseArgs({
   options: {

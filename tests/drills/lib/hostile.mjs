@@ -5,13 +5,13 @@ import { once } from "node:events";
 import { statSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import { Worker, isMainThread, parentPort, workerData } from "node:worker_threads";
-import { Cluster, sleep } from "../../e2e/lib.mjs";
-import { HttpConnection, outcome, sqsRequest } from "../../e2e/sqs_smq.mjs";
-import { watchGrowth } from "../../e2e/usage.mjs";
+import { Cluster, sleep } from "../../e2e/lib/lib.mjs";
+import { HttpConnection, outcome, sqsRequest } from "../../e2e/lib/sqs_smq.mjs";
+import { watchGrowth } from "../../e2e/lib/usage.mjs";
 import { attacks as pullAttacks } from "./attacks.mjs";
 import { adminAttacks } from "./attacks_admin.mjs";
 import { amqpAttacks } from "./attacks_amqp.mjs";
-import { Peer } from "./frames.mjs";
+import { Peer } from "./support/frames.mjs";
 
 const attacks = { ...pullAttacks, ...amqpAttacks, ...adminAttacks };
 

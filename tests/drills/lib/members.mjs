@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs, promisify } from "node:util";
-import { run } from "./cluster.mjs";
-import { Load } from "./load.mjs";
+import { run } from "./support/cluster.mjs";
+import { Load } from "./support/load.mjs";
 
 const { values: arg } = parseArgs({
   options: {
@@ -264,7 +264,7 @@ async function certificates() {
   expect((await members()).length === before.length, "all have new certificates");
 }
 
-/** Takes and verifies a backup from the leader and from a follower. tests/e2e/backup.test.mjs tests the restore. */
+/** Takes and verifies a backup from the leader and from a follower. tests/e2e/admin/backup.test.mjs tests the restore. */
 async function backup() {
   const lead = await leader();
   for (const node of [lead, live().find((n) => n.id !== lead.id)]) {

@@ -7,8 +7,8 @@ import https from "node:https";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import tls from "node:tls";
-import { program, root, sleep, until } from "../../e2e/lib.mjs";
-import { expiredPem } from "../../e2e/setup.mjs";
+import { program, root, sleep, until } from "../../e2e/lib/lib.mjs";
+import { expiredPem } from "../../e2e/lib/setup.mjs";
 
 const require = createRequire(join(root, "tests/e2e/package.json"));
 const sqs = require("@aws-sdk/client-sqs");
@@ -77,8 +77,8 @@ function prepare() {
   } else {
     copy(program("ctl", "holdfastctl"), "files/usr/local/bin/holdfastctl", 0o755);
     copy(program("server", "holdfastd"), "files/usr/local/sbin/holdfastd", 0o755);
-    copy(join(root, "deploy/holdfast.service"), "files/etc/systemd/system/holdfast.service");
-    copy(join(root, "deploy/holdfast-users.conf"), "files/etc/sysusers.d/holdfast.conf");
+    copy(join(root, "deploy/systemd/holdfast.service"), "files/etc/systemd/system/holdfast.service");
+    copy(join(root, "deploy/systemd/holdfast-users.conf"), "files/etc/sysusers.d/holdfast.conf");
     copy(join(root, "deploy/holdfast.conf"), "files/etc/holdfast/holdfast.conf");
   }
   put("bin/enter", `#!/bin/sh\npid=$(cat "${work}/$1.pid")\nshift\n` +
@@ -103,7 +103,7 @@ async function boot(id) {
   const group = join(cgroup, `${id}-${Date.now()}`);
   mkdirSync(group);
   const child = spawn("sh", ["-c", `echo 0 >${group}/cgroup.procs && exec unshare --mount --pid --net --ipc --uts --cgroup --kill-child "$@"`, "sh",
-    "bash", join(root, "tests/drills/lib/host.sh"), join(work, name(id)), name(id)], { stdio: ["ignore", "ignore", "pipe"] });
+    "bash", join(root, "tests/drills/lib/support/host.sh"), join(work, name(id)), name(id)], { stdio: ["ignore", "ignore", "pipe"] });
   // unshare prints a harmless error when its child is killed with SIGKILL.
   child.stderr.on("data", (text) => String(text).includes("sigprocmask") || process.stderr.write(text));
   hosts.set(id, child);

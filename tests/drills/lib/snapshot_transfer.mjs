@@ -9,8 +9,8 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { existsSync } from "node:fs";
-import { Link } from "./client.mjs";
-import { Cluster, run } from "./cluster.mjs";
+import { Link } from "./support/client.mjs";
+import { Cluster, run } from "./support/cluster.mjs";
 
 const { values: arg, positionals } = parseArgs({
   allowPositionals: true,

@@ -1,8 +1,8 @@
 // The transactions drill. Three clients receive numbered messages and send a copy of each to a second queue, in
 // transactions of varying size. They use no deduplication ids and resend nothing after a reconnect. Each copy has the
 // number of its transaction, so the drill can compare what a client was told with what took effect.
-import { Connection } from "../../e2e/amqp.mjs";
-import { Cluster, sleep, until } from "../../e2e/lib.mjs";
+import { Connection } from "../../e2e/lib/amqp.mjs";
+import { Cluster, sleep, until } from "../../e2e/lib/lib.mjs";
 import { killLeader, stayConnected } from "./amqp_faults.mjs";
 
 const [MESSAGES, KILLS] = process.argv.slice(2).map(Number);

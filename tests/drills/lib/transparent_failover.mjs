@@ -6,10 +6,10 @@ import net from "node:net";
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
-import { Cluster, sleep, sleepNow, until } from "../../e2e/lib.mjs";
-import { Crowd } from "./crowd.mjs";
-import { Lan } from "./lan.mjs";
-import { Rng } from "./rng.mjs";
+import { Cluster, sleep, sleepNow, until } from "../../e2e/lib/lib.mjs";
+import { Crowd } from "./support/crowd.mjs";
+import { Lan } from "./support/lan.mjs";
+import { Rng } from "./support/rng.mjs";
 
 const text = { type: "string" };
 const { values: options } = parseArgs({ options: { clients: text, rounds: text, only: text, seed: { ...text, default: "1" } } });

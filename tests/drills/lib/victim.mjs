@@ -5,8 +5,8 @@ import net from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { Link } from "./client.mjs";
-import { Cluster, run } from "./cluster.mjs";
+import { Link } from "./support/client.mjs";
+import { Cluster, run } from "./support/cluster.mjs";
 
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
 const bin = process.env.HOLDFAST_BIN ?? join(root, "build");

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { after, before, test } from "node:test";
 import rhea from "rhea-promise";
-import { Cluster, root, until } from "../lib.mjs";
-import { skipWithout } from "../specification.mjs";
+import { Cluster, root, until } from "../lib/lib.mjs";
+import { skipWithout } from "../lib/specification.mjs";
 
 const language = process.env.AMQP_LANGUAGE;
 const command = {

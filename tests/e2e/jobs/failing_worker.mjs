@@ -8,8 +8,8 @@
 //
 // The worker prints the body of each job that it has completed, and exits when its standard input closes.
 import { readFileSync } from "node:fs";
-import { Client } from "../lib.mjs";
-import { HttpConnection, sqsRequest } from "../sqs_smq.mjs";
+import { Client } from "../lib/lib.mjs";
+import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const options = JSON.parse(process.argv[2]);
 const DAY_MS = 86400000;

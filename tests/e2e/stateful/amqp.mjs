@@ -2,7 +2,7 @@
 //
 // The frames are well formed and their contents are extreme. The libFuzzer target fuzz-amqp covers malformed frames.
 import rhea from "rhea";
-import { Connection } from "../amqp.mjs";
+import { Connection } from "../lib/amqp.mjs";
 import { NAMES, dedupId, messageKey, messageKind, subject } from "./pools.mjs";
 
 const LINKS_PER_ROLE_MAX = 5;

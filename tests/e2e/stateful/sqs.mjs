@@ -1,5 +1,5 @@
 // The SQS and SMQ requests of the stateful fuzzer. The two protocols share a listener.
-import { HttpConnection, elements, smqRequest, sqsRequest } from "../sqs_smq.mjs";
+import { HttpConnection, elements, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 import { dedupId, messageKey, messageKind, subject } from "./pools.mjs";
 import { toJson } from "./random.mjs";
 

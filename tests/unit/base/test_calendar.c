@@ -1,5 +1,5 @@
 /* Tests the parsing of absolute and relative times. */
-#include "base/calendar.h"
+#include "base/text/calendar.h"
 
 #include "suites.h"
 

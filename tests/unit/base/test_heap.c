@@ -1,5 +1,5 @@
 /* Tests the heap against a plain array as the model. */
-#include "base/heap.h"
+#include "base/container/heap.h"
 
 #include "suites.h"
 #include "tests/unit/quiet.h"

@@ -1,6 +1,6 @@
 /* Tests the JSON object parser: the member table, keys and nesting depth.
  * test_json_values.c and test_json_differential.c test the syntax. */
-#include "base/json.h"
+#include "base/json/json.h"
 
 #include "base/mem.h"
 #include "suites.h"

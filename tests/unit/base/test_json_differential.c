@@ -3,9 +3,9 @@
  * The reference parser follows RFC 8259 as simply as possible: it is recursive and
  * reads one byte at a time. The texts are generated from the grammar, and most are then
  * corrupted, so that many are valid and many are almost valid. */
-#include "base/json.h"
-#include "base/json_walk.h"
-#include "base/text.h"
+#include "base/json/json.h"
+#include "base/json/json_walk.h"
+#include "base/text/text.h"
 
 #include "suites.h"
 

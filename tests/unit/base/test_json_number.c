@@ -1,6 +1,6 @@
 /* Tests the exact conversion of JSON numbers to integers. */
-#include "base/json.h"
-#include "base/text.h"
+#include "base/json/json.h"
+#include "base/text/text.h"
 
 #include "suites.h"
 

@@ -1,7 +1,7 @@
 /* Tests JSON syntax with valid and invalid values, in the style of JSONTestSuite. Each
  * value is parsed both at the top level (by our scanner) and nested (by yajl). */
-#include "base/json.h"
-#include "base/json_walk.h"
+#include "base/json/json.h"
+#include "base/json/json_walk.h"
 
 #include "suites.h"
 

@@ -1,5 +1,5 @@
 /* Tests the JSON writer by comparing its output with expected texts. */
-#include "base/json.h"
+#include "base/json/json.h"
 
 #include "suites.h"
 

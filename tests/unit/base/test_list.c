@@ -1,5 +1,5 @@
 /* Tests the intrusive doubly linked list. */
-#include "base/list.h"
+#include "base/container/list.h"
 
 #include "suites.h"
 

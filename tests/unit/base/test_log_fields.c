@@ -1,8 +1,8 @@
 /* Tests that log fields are well-formed logfmt or JSON for any input. */
 #include "base/log_fields.h"
 
-#include "base/json.h"
-#include "base/text.h"
+#include "base/json/json.h"
+#include "base/text/text.h"
 
 #include "suites.h"
 

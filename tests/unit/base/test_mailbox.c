@@ -1,8 +1,8 @@
 /* Tests the ordering and wakeups of mailboxes. The multithreaded test is most useful
  * under ThreadSanitizer. */
-#include "base/mailbox.h"
+#include "base/container/mailbox.h"
 
-#include "base/list.h"
+#include "base/container/list.h"
 #include "suites.h"
 
 #include <pthread.h>

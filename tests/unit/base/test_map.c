@@ -1,8 +1,8 @@
 /* Tests the hash function against a reference SipHash, and the hash map against an
  * array as the model. */
-#include "base/map.h"
+#include "base/container/map.h"
 
-#include "base/list.h"
+#include "base/container/list.h"
 #include "suites.h"
 #include "tests/unit/quiet.h"
 

@@ -1,7 +1,7 @@
 /* Tests the masking of ids and numbers in failure reasons. */
 #include "tests/unit/base/suites.h"
 
-#include "base/mask.h"
+#include "base/text/mask.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* Tests the escaping of characters that are unsafe to display. */
-#include "base/printable.h"
+#include "base/text/printable.h"
 
 #include "suites.h"
 

@@ -1,5 +1,5 @@
 /* Tests UTF-8 validation and base64. test_text_json.c tests JSON strings. */
-#include "base/text.h"
+#include "base/text/text.h"
 
 #include "suites.h"
 

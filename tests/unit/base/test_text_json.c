@@ -1,5 +1,5 @@
 /* Tests the escaping and unescaping of JSON strings. */
-#include "base/text.h"
+#include "base/text/text.h"
 
 #include "suites.h"
 

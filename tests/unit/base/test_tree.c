@@ -1,7 +1,7 @@
 /* Tests the AVL tree against a plain array as the model. */
-#include "base/tree.h"
+#include "base/container/tree.h"
 
-#include "base/list.h"
+#include "base/container/list.h"
 #include "suites.h"
 #include "tests/unit/quiet.h"
 

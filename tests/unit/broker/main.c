@@ -1,6 +1,6 @@
 /* Runs the unit tests of src/broker. Set CK_RUN_SUITE to run one suite. The behaviour
  * that clients observe is tested in tests/trace. */
-#include "queue/record_check.h"
+#include "queue/record/record_check.h"
 #include "tests/unit/broker/suites.h"
 
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* Tests batches: their sizes, ids and log indexes, and the rollback after a loss of
  * leadership. */
 #include "tests/unit/broker/suites.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 
 #include "broker/internal.h"
 

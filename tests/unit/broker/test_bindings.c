@@ -1,10 +1,10 @@
 /* Tests subscriptions whose queues exist by themselves: several topics per queue, delivery forms,
  * missing queues, paging and quotas. test_topics.c tests dedicated queues. */
-#include "broker/access.h"
-#include "broker/audit.h"
+#include "broker/tenant/access.h"
+#include "broker/admin/audit.h"
 #include "broker/internal.h"
-#include "queue/tenant.h"
-#include "tests/unit/broker/news.h"
+#include "queue/tenant/tenant.h"
+#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
 
 #include <stdio.h>

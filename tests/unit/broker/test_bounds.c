@@ -1,7 +1,7 @@
 /* Tests the broker's limits. Bulk work is bounded per event loop iteration and
  * continues in the next iteration. */
 #include "tests/unit/broker/suites.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 
 #include "broker/internal.h"
 

@@ -1,15 +1,15 @@
 /* Tests the bounds on what grows with time or churn (docs/internals/bounds.md). */
-#include "tests/unit/broker/news.h"
+#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
-#include "tests/unit/broker/tenant_helpers.h"
+#include "tests/unit/broker/support/tenant_helpers.h"
 
-#include "broker/change_rate.h"
+#include "broker/tenant/change_rate.h"
 #include "broker/internal.h"
-#include "broker/link.h"
-#include "broker/metadata.h"
-#include "broker/settle.h"
+#include "broker/client/link.h"
+#include "broker/admin/metadata.h"
+#include "broker/delivery/settle.h"
 #include "queue/index.h"
-#include "queue/waiting.h"
+#include "queue/message/waiting.h"
 
 #include <stdio.h>
 #include <string.h>

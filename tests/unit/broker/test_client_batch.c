@@ -3,7 +3,7 @@
 #include "broker/internal.h"
 #include "rpc/client_batch.h"
 #include "tests/unit/broker/suites.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 
 #define PUBLISHER  1
 #define SUBSCRIBER 2

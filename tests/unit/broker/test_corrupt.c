@@ -1,15 +1,15 @@
 /* Tests a leader that starts from a salvaged log in which waiting, in-flight and
  * delayed messages have corrupt bodies. */
-#include "tests/unit/broker/api_helpers.h"
+#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 
 #include "base/crc32c.h"
 #include "broker/internal.h"
-#include "broker/operate.h"
-#include "queue/backlog.h"
-#include "queue/bulk.h"
-#include "queue/snapshot_write.h"
+#include "broker/admin/operate.h"
+#include "queue/backlog/backlog.h"
+#include "queue/message/bulk.h"
+#include "queue/snapshot/snapshot_write.h"
 
 #include <string.h>
 

@@ -4,7 +4,7 @@
  * to such a request is stored in the log, and it must fit in one entry together with
  * all records of the request. */
 #include "broker/gateways.h"
-#include "tests/unit/broker/news.h"
+#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
 
 #include <stdio.h>

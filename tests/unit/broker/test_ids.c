@@ -1,7 +1,7 @@
 /* Tests that ids strictly increase across leaders, even for messages that were never
  * logged, and that their timestamps run only a bounded time ahead of the log. */
 #include "tests/unit/broker/suites.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 
 #include <string.h>
 

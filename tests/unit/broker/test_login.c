@@ -1,7 +1,7 @@
 /* Tests logins: the password verifications that the broker requests, and its handling
  * of their results. */
 #include "tests/unit/broker/suites.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 
 #include <string.h>
 

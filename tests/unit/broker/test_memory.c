@@ -4,15 +4,15 @@
 #include "broker/memory.h"
 
 #include "broker/internal.h"
-#include "broker/operate.h"
-#include "queue/access.h"
-#include "queue/bulk.h"
-#include "queue/message_history.h"
-#include "queue/subscription.h"
+#include "broker/admin/operate.h"
+#include "queue/tenant/access.h"
+#include "queue/message/bulk.h"
+#include "queue/message/message_history.h"
+#include "queue/topic/subscription.h"
 #include "rpc/transaction.h"
-#include "tests/unit/broker/news.h"
+#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
-#include "tests/unit/broker/tenant_helpers.h"
+#include "tests/unit/broker/support/tenant_helpers.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* Runs random clients against the broker with all checks enabled (see model.h).
  * HF_MODEL_SEEDS sets the number of additional seeds, which start at HF_MODEL_FROM. Add
  * a failing seed to the seeds that always run. */
-#include "tests/unit/broker/model.h"
+#include "tests/unit/broker/support/model.h"
 #include "tests/unit/broker/suites.h"
 
 #include <stdio.h>

@@ -1,15 +1,15 @@
 /* Tests the cases of temporary queues, topic subscribers and client ids that depend on time or on
- * the state of a gateway. tests/e2e/amqp_nodes.test.mjs tests the ordinary cases. */
+ * the state of a gateway. tests/e2e/amqp/amqp_nodes.test.mjs tests the ordinary cases. */
 #include "base/mem.h"
-#include "tests/unit/broker/api_helpers.h"
+#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 
-#include "broker/access.h"
+#include "broker/tenant/access.h"
 #include "broker/gateways.h"
 #include "broker/internal.h"
-#include "queue/access.h"
+#include "queue/tenant/access.h"
 #include "queue/events.h"
-#include "queue/topic.h"
+#include "queue/topic/topic.h"
 #include "rpc/link_options.h"
 
 #include <string.h>

@@ -1,13 +1,13 @@
 /* Tests the paging policy with in-memory segment files. Each message's body starts with its
  * serial number. */
-#include "tests/unit/broker/paging_helpers.h"
+#include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/suites.h"
 
-#include "broker/backlog_reader.h"
+#include "broker/backlog/backlog_reader.h"
 #include "broker/internal.h"
-#include "broker/operate.h"
-#include "broker/recovery.h"
-#include "queue/bulk.h"
+#include "broker/admin/operate.h"
+#include "broker/backlog/recovery.h"
+#include "queue/message/bulk.h"
 
 #include <stdio.h>
 #include <stdlib.h>

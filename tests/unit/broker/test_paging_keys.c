@@ -1,8 +1,8 @@
 /* Tests that busy, blocked and delayed message keys do not starve other keys of a backlog. */
-#include "tests/unit/broker/paging_helpers.h"
+#include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/suites.h"
 
-#include "broker/delay.h"
+#include "broker/delivery/delay.h"
 #include "broker/internal.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* Tests the API requests that create, change, describe, list and delete queues. */
-#include "tests/unit/broker/api_helpers.h"
+#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 
 #include "base/mem.h"

@@ -1,6 +1,6 @@
 /* Tests the replays, redrives and dead letters of subscriptions. */
 #include "broker/internal.h"
-#include "tests/unit/broker/news.h"
+#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
 
 static struct news n;

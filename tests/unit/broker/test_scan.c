@@ -1,19 +1,19 @@
-/* Tests the features that must find paged-out messages (broker/scan.h).
+/* Tests the features that must find paged-out messages (broker/backlog/scan.h).
  *
  * Most tests page messages out themselves, so that they control the layout of the
  * segments. */
-#include "queue/ledger.h"
-#include "tests/unit/broker/api_helpers.h"
-#include "tests/unit/broker/segment_helpers.h"
+#include "queue/message/ledger.h"
+#include "tests/unit/broker/support/api_helpers.h"
+#include "tests/unit/broker/support/segment_helpers.h"
 #include "tests/unit/broker/suites.h"
 
 #include "base/mem.h"
-#include "broker/api.h"
-#include "broker/delay.h"
+#include "broker/api/api.h"
+#include "broker/delivery/delay.h"
 #include "broker/internal.h"
-#include "broker/operate.h"
-#include "broker/task.h"
-#include "queue/bulk.h"
+#include "broker/admin/operate.h"
+#include "broker/admin/task.h"
+#include "queue/message/bulk.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,12 +1,12 @@
 /* Tests topics and subscriptions: fan-out, catching up from the archive, and the
  * archive's limits. */
 #include "base/crc32c.h"
-#include "broker/archive.h"
+#include "broker/topic/archive.h"
 #include "broker/internal.h"
-#include "broker/operate.h"
-#include "broker/subscription_budget.h"
-#include "queue/bulk.h"
-#include "tests/unit/broker/news.h"
+#include "broker/admin/operate.h"
+#include "broker/topic/subscription_budget.h"
+#include "queue/message/bulk.h"
+#include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/suites.h"
 
 #include <stdio.h>

@@ -1,10 +1,10 @@
 /* Tests that the broker rejects an admin operation whose record would not decode. */
-#include "broker/access.h"
-#include "broker/operate.h"
-#include "broker/task.h"
-#include "broker/topics.h"
+#include "broker/tenant/access.h"
+#include "broker/admin/operate.h"
+#include "broker/admin/task.h"
+#include "broker/topic/topics.h"
 #include "tests/unit/broker/suites.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 
 static struct world w;
 static uint64_t digest_before;

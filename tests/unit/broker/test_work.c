@@ -1,10 +1,10 @@
 /* Tests that the work budget bounds the sum over many queues, and that tenants take turns. */
 #include "tests/unit/broker/suites.h"
-#include "tests/unit/broker/tenant_helpers.h"
+#include "tests/unit/broker/support/tenant_helpers.h"
 
 #include "broker/internal.h"
 #include "filter/view.h"
-#include "queue/access.h"
+#include "queue/tenant/access.h"
 
 #include <stdio.h>
 #include <string.h>

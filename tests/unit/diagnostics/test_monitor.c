@@ -1,14 +1,14 @@
 /* Tests the health monitor on a real broker with a simulated clock. The tests cover
  * problems that take minutes to appear, and the limits on reports and searches. */
-#include "tests/unit/broker/api_helpers.h"
+#include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/diagnostics/suites.h"
 
-#include "broker/fence.h"
-#include "broker/import.h"
+#include "broker/admin/fence.h"
+#include "broker/admin/import.h"
 #include "diagnostics/browse.h"
 #include "diagnostics/problem_text.h"
 #include "diagnostics/report.h"
-#include "queue/format_version.h"
+#include "queue/record/format_version.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* Implements the helpers for the tests of src/filter. */
 #include "rig.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 
 #include <check.h>
 

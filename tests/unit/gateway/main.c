@@ -1,5 +1,5 @@
 /* Runs the unit tests of src/gateway. */
-#include "queue/record_check.h"
+#include "queue/record/record_check.h"
 #include "suites.h"
 
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* Tests transparent failover. Each test runs twice. In one run, the clients' own node
  * becomes the leader, and in the other run, the other follower does. Client 9 publishes
  * on the other follower. */
-#include "broker/events.h"
-#include "broker/operate.h"
+#include "broker/admin/events.h"
+#include "broker/admin/operate.h"
 #include "rpc/transaction.h"
 #include "suites.h"
 #include "tests/unit/gateway/rig.h"

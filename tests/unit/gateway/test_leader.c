@@ -1,7 +1,7 @@
 /* Tests the gateways and the leader's side of request forwarding: timeouts,
  * unresponsive nodes and body references. */
 #include "base/mem.h"
-#include "broker/topics.h"
+#include "broker/topic/topics.h"
 #include "gateway/internal.h"
 #include "replica/internal.h"
 #include "suites.h"

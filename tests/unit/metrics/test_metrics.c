@@ -4,7 +4,7 @@
 #include "node/certificates.h"
 #include "suites.h"
 
-#include "base/json.h"
+#include "base/json/json.h"
 #include "base/mem.h"
 
 #include <stdlib.h>

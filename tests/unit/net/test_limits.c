@@ -1,7 +1,7 @@
 /* Tests the timeouts and size limits of connections, and how a connection is closed if
  * it exceeds them. */
 #include "client.h"
-#include "net/conn_steps.h"
+#include "net/conn/conn_steps.h"
 #include "rig.h"
 #include "suites.h"
 

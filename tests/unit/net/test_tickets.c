@@ -1,5 +1,5 @@
 /* Tests the rotation and the separation of the keys for TLS session tickets.
- * tests/e2e/resumption.test.mjs tests the handshakes. */
+ * tests/e2e/websocket/resumption.test.mjs tests the handshakes. */
 #include "net/tickets.h"
 #include "suites.h"
 

@@ -1,5 +1,5 @@
 /* Runs the unit tests of src/queue. Set CK_RUN_SUITE to run one suite. */
-#include "queue/record_check.h"
+#include "queue/record/record_check.h"
 #include "suites.h"
 
 #include <stdlib.h>

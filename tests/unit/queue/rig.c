@@ -3,10 +3,10 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "queue/bulk.h"
-#include "queue/format_version.h"
-#include "queue/producer.h"
-#include "queue/stored_message.h"
+#include "queue/message/bulk.h"
+#include "queue/record/format_version.h"
+#include "queue/message/producer.h"
+#include "queue/backlog/stored_message.h"
 
 #include <check.h>
 #include <stdio.h>

@@ -1,11 +1,11 @@
 /* Generates random leader actions. Their proportions keep queues small and sessions
  * busy, so that every operation meets every message state. */
-#include "queue/access.h"
-#include "queue/bulk.h"
-#include "queue/format_version.h"
-#include "queue/leased.h"
-#include "queue/message_history.h"
-#include "queue/producer.h"
+#include "queue/tenant/access.h"
+#include "queue/message/bulk.h"
+#include "queue/record/format_version.h"
+#include "queue/message/leased.h"
+#include "queue/message/message_history.h"
+#include "queue/message/producer.h"
 #include "rig.h"
 
 #include <check.h>

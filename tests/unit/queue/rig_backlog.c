@@ -1,9 +1,9 @@
 /* Pages random messages out and in, and keeps the segment files in memory. */
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "queue/backlog.h"
-#include "queue/digest.h"
-#include "queue/keys.h"
+#include "queue/backlog/backlog.h"
+#include "queue/snapshot/digest.h"
+#include "queue/message/keys.h"
 #include "rig.h"
 
 #include <check.h>

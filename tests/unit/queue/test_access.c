@@ -1,9 +1,9 @@
-/* Tests that changes of access keys (queue/access.h) are replicated and can be rolled
+/* Tests that changes of access keys (queue/tenant/access.h) are replicated and can be rolled
  * back. */
-#include "queue/access.h"
+#include "queue/tenant/access.h"
 
-#include "queue/snapshot_write.h"
-#include "queue/tenant.h"
+#include "queue/snapshot/snapshot_write.h"
+#include "queue/tenant/tenant.h"
 #include "rig.h"
 #include "suites.h"
 

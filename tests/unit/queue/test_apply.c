@@ -2,9 +2,9 @@
  * test. */
 #include "queue/state.h"
 
-#include "queue/dedup.h"
-#include "queue/message_history.h"
-#include "queue/waiting.h"
+#include "queue/message/dedup.h"
+#include "queue/message/message_history.h"
+#include "queue/message/waiting.h"
 #include "rig.h"
 #include "suites.h"
 #include "tests/unit/quiet.h"

@@ -1,11 +1,11 @@
-/* Tests the backlog manifest, stored messages and the dispatch rule (queue/backlog.h). The random
+/* Tests the backlog manifest, stored messages and the dispatch rule (queue/backlog/backlog.h). The random
  * histories of the undo log and snapshot suites also page messages out and in. */
-#include "queue/backlog.h"
+#include "queue/backlog/backlog.h"
 
 #include "base/crc32c.h"
-#include "queue/message_history.h"
-#include "queue/salvage.h"
-#include "queue/waiting.h"
+#include "queue/message/message_history.h"
+#include "queue/record/salvage.h"
+#include "queue/message/waiting.h"
 #include "rig.h"
 #include "suites.h"
 

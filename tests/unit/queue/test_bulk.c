@@ -1,6 +1,6 @@
-/* Tests bulk operations (queue/bulk.h), in which one record purges or redrives many
+/* Tests bulk operations (queue/message/bulk.h), in which one record purges or redrives many
  * messages. */
-#include "queue/bulk.h"
+#include "queue/message/bulk.h"
 
 #include "rig.h"
 #include "suites.h"

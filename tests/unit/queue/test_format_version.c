@@ -1,8 +1,8 @@
 /* Tests of the format version: raising it, and refusing unsupported versions. */
-#include "queue/format_version.h"
+#include "queue/record/format_version.h"
 
-#include "queue/snapshot_format.h"
-#include "queue/snapshot_write.h"
+#include "queue/snapshot/snapshot_format.h"
+#include "queue/snapshot/snapshot_write.h"
 #include "rig.h"
 #include "suites.h"
 

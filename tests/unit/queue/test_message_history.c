@@ -1,6 +1,6 @@
-/* Tests which events a message's history records (queue/message_history.h) and how much
+/* Tests which events a message's history records (queue/message/message_history.h) and how much
  * memory it uses. */
-#include "queue/message_history.h"
+#include "queue/message/message_history.h"
 
 #include "base/mem.h"
 #include "rig.h"

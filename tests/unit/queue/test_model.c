@@ -1,7 +1,7 @@
 /* Compares the state with a naive model that scans arrays. The model follows the rules
  * of the base protocol. Both must agree on the consumer of each message and on the
  * order of the messages. */
-#include "queue/message_history.h"
+#include "queue/message/message_history.h"
 #include "queue/state.h"
 
 #include "rig.h"

@@ -1,10 +1,10 @@
-/* Tests that every record (queue/record.h) survives encoding and decoding, and that
+/* Tests that every record (queue/record/record.h) survives encoding and decoding, and that
  * invalid input is rejected. */
-#include "queue/record.h"
-#include "queue/record_check.h"
+#include "queue/record/record.h"
+#include "queue/record/record_check.h"
 
 #include "base/crc32c.h"
-#include "queue/record_skip.h"
+#include "queue/record/record_skip.h"
 #include "rig.h"
 #include "suites.h"
 

@@ -1,9 +1,9 @@
 /* Tests the detection of entries in which only message bodies are corrupt
- * (queue/salvage.h), and the handling of those messages. */
-#include "queue/salvage.h"
+ * (queue/record/salvage.h), and the handling of those messages. */
+#include "queue/record/salvage.h"
 
 #include "base/crc32c.h"
-#include "queue/snapshot_write.h"
+#include "queue/snapshot/snapshot_write.h"
 #include "rig.h"
 #include "suites.h"
 

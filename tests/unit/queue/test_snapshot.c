@@ -1,6 +1,6 @@
-/* Tests snapshots (queue/snapshot_write.h) that are taken while the state keeps
+/* Tests snapshots (queue/snapshot/snapshot_write.h) that are taken while the state keeps
  * changing. */
-#include "queue/snapshot_write.h"
+#include "queue/snapshot/snapshot_write.h"
 
 #include "base/limits.h"
 #include "queue/events.h"

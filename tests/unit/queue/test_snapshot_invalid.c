@@ -1,9 +1,9 @@
 /* Tests that the snapshot loader rejects invalid input and never crashes. */
-#include "queue/snapshot_write.h"
+#include "queue/snapshot/snapshot_write.h"
 
 #include "base/mem.h"
-#include "queue/format_version.h"
-#include "queue/snapshot_format.h"
+#include "queue/record/format_version.h"
+#include "queue/snapshot/snapshot_format.h"
 #include "rig.h"
 #include "suites.h"
 

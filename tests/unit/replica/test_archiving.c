@@ -1,8 +1,8 @@
 /* Tests replicas together with their archive stores. */
 #include "base/crc32c.h"
-#include "broker/fanout.h"
+#include "broker/topic/fanout.h"
 #include "broker/internal.h"
-#include "broker/topics.h"
+#include "broker/topic/topics.h"
 #include "replica/archiving.h"
 #include "store/frame.h"
 #include "store/listing.h"

@@ -1,8 +1,8 @@
 /* Tests how replicas with backlog segments install snapshots, choose their leader and keep files
  * for backups. */
 #include "broker/internal.h"
-#include "queue/snapshot_scan.h"
-#include "queue/snapshot_write.h"
+#include "queue/snapshot/snapshot_scan.h"
+#include "queue/snapshot/snapshot_write.h"
 #include "replica/backlog_pins.h"
 #include "replica/paging.h"
 #include "replica/storage.h"

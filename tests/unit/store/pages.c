@@ -1,7 +1,7 @@
 #include "tests/unit/store/pages.h"
 
 #include "base/mem.h"
-#include "queue/record.h"
+#include "queue/record/record.h"
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #ifndef HF_TESTS_UNIT_STORE_PAGES_H
 #define HF_TESTS_UNIT_STORE_PAGES_H
 
-#include "queue/backlog.h"
+#include "queue/backlog/backlog.h"
 
 struct page_writer {
     struct state *state;

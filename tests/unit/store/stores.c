@@ -1,7 +1,7 @@
 #include "tests/unit/store/stores.h"
 
 #include "base/mem.h"
-#include "queue/envelope.h"
+#include "queue/topic/envelope.h"
 #include "store/listing.h"
 
 #include <string.h>

@@ -3,7 +3,7 @@
 #ifndef HF_TESTS_UNIT_STORE_FIXTURE_H
 #define HF_TESTS_UNIT_STORE_FIXTURE_H
 
-#include "queue/topic.h"
+#include "queue/topic/topic.h"
 #include "store/store.h"
 #include "tests/unit/store/memfiles.h"
 #include "tests/unit/store/pages.h"

@@ -1,8 +1,8 @@
 // An access key of the pressure test, with its queues and a client for each protocol.
 import rhea from "rhea";
-import { Connection } from "../../amqp.mjs";
-import { Client } from "../../lib.mjs";
-import { HttpConnection, smqRequest, sqsRequest } from "../../sqs_smq.mjs";
+import { Connection } from "../../lib/amqp.mjs";
+import { Client } from "../../lib/lib.mjs";
+import { HttpConnection, smqRequest, sqsRequest } from "../../lib/sqs_smq.mjs";
 
 const CONNECTIONS_MAX = 100;
 const SELECTOR_FILTER = 0x468c00000004;

@@ -3,8 +3,8 @@
 #include "tests/unit/protocol/amqp/rig.h"
 
 #include "base/mem.h"
-#include "broker/access.h"
-#include "broker/operate.h"
+#include "broker/tenant/access.h"
+#include "broker/admin/operate.h"
 #include "tests/unit/gateway/round_trip.h"
 
 #include <assert.h>

@@ -4,7 +4,7 @@
 #define HF_TESTS_UNIT_PROTOCOL_AMQP_RIG_H
 
 #include "protocol/amqp/amqp.h"
-#include "tests/unit/broker/world.h"
+#include "tests/unit/broker/support/world.h"
 #include "tests/unit/protocol/sockets.h"
 
 #define RIG_IDLE_MS        60000

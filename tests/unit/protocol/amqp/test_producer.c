@@ -2,7 +2,7 @@
  * and multi-frame transfers. */
 #include "tests/unit/protocol/amqp/client.h"
 
-#include "queue/waiting.h"
+#include "queue/message/waiting.h"
 
 #include <inttypes.h>
 

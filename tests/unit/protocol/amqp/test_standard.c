@@ -3,7 +3,7 @@
 #include "tests/unit/protocol/amqp/client.h"
 
 #include "protocol/amqp/internal.h"
-#include "queue/message_history.h"
+#include "queue/message/message_history.h"
 
 #include <string.h>
 

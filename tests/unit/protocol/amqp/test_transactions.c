@@ -4,7 +4,7 @@
 #include "tests/unit/protocol/amqp/client.h"
 
 #include "protocol/amqp/transaction.h"
-#include "queue/waiting.h"
+#include "queue/message/waiting.h"
 #include "tests/unit/protocol/amqp/notation.h"
 
 #include <stdio.h>

@@ -2,7 +2,7 @@
  * function. */
 #include "tests/unit/protocol/smq/rig.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 #include "tests/unit/gateway/round_trip.h"
 
 #include <openssl/evp.h>

@@ -1,7 +1,7 @@
 /* Tests the SMQ message operations by checking their API requests and XML responses. */
 #include "tests/unit/protocol/smq/rig.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 
 #define MESSAGES "/queues/q/messages"
 #define SEND     "POST " MESSAGES

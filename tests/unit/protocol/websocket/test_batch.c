@@ -1,4 +1,4 @@
-/* Tests the batch extension on a connection without a socket. tests/e2e/batch.test.mjs tests it with
+/* Tests the batch extension on a connection without a socket. tests/e2e/websocket/batch.test.mjs tests it with
  * a cluster. */
 #include "protocol/websocket/batch.h"
 

@@ -1,0 +1,489 @@
+/* Redrives or purges one or many messages with one log record.
+ *
+ * A first pass finds the matching messages. A second pass changes them, iterating
+ * exactly as followers do when they apply the record. The leader does not simply apply
+ * the record, because it must also update its count of delayed messages and its
+ * consumer state for each message.
+ *
+ * The record cannot express two conditions: a request may select messages by the
+ * failure reason that a consumer gave, and a redrive skips messages with a corrupt
+ * body. Each consecutive range of matching messages then gets its own record, and all
+ * of these records are in one log entry.
+ *
+ * The record also concerns only resident messages, so the first pass pages in the
+ * matches that are on disk. */
+#include "broker/admin/operate.h"
+
+#include "broker/admin/admin.h"
+#include "broker/admin/audit.h"
+#include "broker/broker.h"
+#include "broker/delivery/dead_letters.h"
+#include "broker/delivery/delay.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/internal.h"
+#include "broker/leader_queue.h"
+#include "broker/backlog/page_records.h"
+#include "queue/message/bulk.h"
+#include "queue/message/message_history.h"
+#include "queue/record/record_check.h"
+#include "queue/topic/subscription.h"
+
+#include <assert.h>
+#include <string.h>
+
+/* An operation concerns the named queue, and possibly its dead-letter queue. */
+enum { IN_QUEUE, IN_DLQ, PLACES };
+
+/* The messages to redrive or purge that find_matches() has found in one queue. */
+struct found {
+    struct leader_queue
+        *lq; /* The queue that contains the messages, or NULL if unused. */
+    /* If lq is a shared dead-letter queue, the queue whose dead letters are selected. */
+    const struct queue *source;
+    uint64_t count; /* The matches, including those of durability 0. */
+    /* The fields of the log record, which select the messages by id range and
+     * filters. Their `count` includes only durable messages, because followers have
+     * no others. */
+    struct record_bulk fields;
+    /* The filter on the consumer's failure reason, as in struct bulk. */
+    const struct slice *text;
+    bool is_sync;
+};
+
+/* Returns true if m meets the conditions that only the leader checks. Corruption is one
+ * of them, because a body can become corrupt between the time when a record is logged
+ * and the time when a node applies it after a restart. */
+static bool
+leader_selects(const struct found *found, const struct message *m)
+{
+    return !(found->fields.is_redrive && m->is_damaged) &&
+           (found->source == NULL || dead_letters_include(found->source, m)) &&
+           msg_history_has_text(m, found->text);
+}
+
+/* The state of find_matches(). */
+struct search {
+    struct found *found; /* An array of PLACES elements. */
+    struct bulk_result *result;
+    uint64_t max;
+    uint32_t examined;
+    bool is_dry;
+};
+
+static enum scan_action
+add_match_cb(void *ctx, struct message *m)
+{
+    struct search *search = ctx;
+    struct found *found =
+        &search
+             ->found[m->queue == search->found[IN_QUEUE].lq->queue ? IN_QUEUE : IN_DLQ];
+    if (search->examined == LIMIT_BULK_MESSAGES || search->result->count == search->max)
+        return SCAN_STOP;
+    search->examined++;
+    if (!bulk_matches(&found->fields, m) || !leader_selects(found, m))
+        return SCAN_CONTINUE;
+    search->result->count++;
+    if (found->count++ == 0)
+        found->fields.first = m->id;
+    found->fields.last = m->id;
+    found->fields.count += m->fields.durability > 0;
+    found->is_sync = found->is_sync || m->fields.durability == 2;
+    return search->is_dry ? SCAN_CONTINUE : SCAN_PAGE_IN;
+}
+
+/* Finds the messages with ids up to result->last that match the bulk operation, and
+ * stores their id range and count in found->fields. Unless is_dry is true, also pages
+ * them in. Has the errors of scan_range(). */
+static enum status
+find_matches(struct broker *b,
+             struct scan_range range,
+             const struct bulk *bulk,
+             bool is_dry,
+             struct found found[PLACES],
+             struct bulk_result *result)
+{
+    struct search search = {found, result, bulk->max == 0 ? UINT64_MAX : bulk->max, 0,
+                            is_dry};
+    struct uuid after = bulk->only != NULL ? *bulk->only : bulk->after;
+    bool has_after = bulk->only != NULL ? scan_step_id(&after, true) : bulk->has_after;
+    range.is_resident_only = bulk->is_expiry || bulk->only != NULL;
+    range.after = has_after ? &after : NULL;
+    range.last = &result->last;
+    range.may_page_in = !is_dry;
+    range.need = bulk->is_redrive ? MEMORY_STORE : MEMORY_DELETE;
+    struct scan_progress progress;
+    const struct queue *q = found[IN_QUEUE].lq->queue;
+    uint64_t paged = q->counts.paged + range.queue->counts.paged;
+    enum status status = scan_range(b, &range, add_match_cb, &search, &progress);
+    result->has_more = status != ST_OK || !progress.is_end;
+    if (result->has_more || search.examined > 0)
+        result->seen = progress.seen;
+    if (status != ST_OK || q->counts.paged + range.queue->counts.paged == paged)
+        return status;
+    /* A page-in can discard a duplicate, change the id of a copy or dead-letter a corrupt message, so find the
+     * matches again. */
+    range.is_resident_only = true;
+    struct uuid last = scan_copy_bound(&result->seen, true);
+    range.last = &last;
+    result->count = search.examined = 0;
+    for (unsigned i = 0; i < PLACES; i++)
+        found[i].count = found[i].fields.count = 0;
+    return scan_range(b, &range, add_match_cb, &search, &progress);
+}
+
+/* Returns true if the operation is a purge that selects messages only by state and id
+ * range, without any other filter or a limit on their number. */
+static bool
+purges_all(const struct bulk *bulk)
+{
+    return !bulk->is_redrive && !bulk->is_expiry && bulk->only == NULL &&
+           bulk->max == 0 && bulk->reasons == 0 && bulk->before_ms == 0 &&
+           bulk->key.size == 0 && bulk->text == NULL;
+}
+
+/* Returns the number of messages that are in the given BULK_STATE states. */
+static uint64_t
+count_in_states(const struct queue_counts *counts, uint8_t states)
+{
+    uint64_t waiting = counts->messages - counts->dead - counts->in_flight;
+    return ((states & BULK_STATE_DEAD) != 0 ? counts->dead : 0) +
+           ((states & BULK_STATE_IN_FLIGHT) != 0 ? counts->in_flight : 0) +
+           ((states & BULK_STATE_WAITING) != 0 ? waiting : 0);
+}
+
+/* Drops the segments that lie entirely within a purge's id range, which ends at *last.
+ * Returns the number of their messages. */
+static uint64_t
+drop_segments(struct broker *b,
+              const struct found *found,
+              const struct bulk *bulk,
+              const struct uuid *last)
+{
+    struct leader_queue *lq = found->lq;
+    struct bytes ids = {0};
+    uint32_t count = 0;
+    for (struct tree_node *n = tree_first(&lq->queue->segments);
+         n != NULL && count < BACKLOG_PAGE_MESSAGES; n = tree_next(n)) {
+        const struct backlog_segment *g =
+            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        unsigned state =
+            g->stream.kind == BACKLOG_DEAD ? BULK_STATE_DEAD : BULK_STATE_WAITING;
+        work_charge(b, WORK_VISIT_STEPS);
+        if ((found->fields.states & state) == 0 || uuid_compare(&g->max_id, last) > 0 ||
+            (bulk->has_after && uuid_compare(&g->min_id, &bulk->after) <= 0))
+            continue;
+        bytes_put(&ids, &g->id, sizeof g->id);
+        count++;
+    }
+    uint64_t messages = count == 0 ? 0
+                                   : pager_drop_segments(b, lq, (const void *)ids.data,
+                                                         count, REMOVED_DELETED);
+    bytes_fini(&ids);
+    return messages;
+}
+
+/* Removes one message. If it is in flight, notifies the consumer that received it. */
+static void
+purge_one(struct broker *b,
+          struct leader_queue *lq,
+          struct message *m,
+          enum removal_reason reason)
+{
+    struct consumer *consumer =
+        m->state == MESSAGE_UNACKED ? consumer_of(m->consumer) : NULL;
+    bool is_durable = m->fields.durability > 0;
+    struct client *c = admin_find_receiver(m);
+    struct uuid id = m->id;
+    delay_message_leaves(lq, m);
+    if (consumer != NULL)
+        consumer_message_leaves(consumer, m);
+    message_remove(b->state, m, reason);
+    if (c != NULL)
+        admin_notify(b, c, &id, REVOKED_DELETED,
+                     is_durable ? batch_open_number(b) : BATCH_NONE);
+}
+
+static void
+update_consumers(struct broker *b, struct leader_queue *lq)
+{
+    struct tree_node *next = tree_first(&lq->queue->session_order);
+    work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
+    while (next != NULL) { /* bound: the queue's sessions */
+        struct session *x = CONTAINER_OF(next, struct session, in_session_order);
+        next = tree_next(next);
+        consumer_update(b, consumer_of(x));
+    }
+}
+
+static void
+move_all(struct broker *b,
+         struct leader_queue *lq,
+         const struct record_bulk *fields,
+         uint64_t timestamp_ms)
+{
+    struct bulk_iterator bulk;
+    struct message *m;
+    uint64_t order = fields->order;
+    bulk_begin(&bulk, lq->queue, fields);
+    while ((m = bulk_next(&bulk)) != NULL) { /* bound: LIMIT_BULK_MESSAGES */
+        if (fields->is_redrive) {
+            message_release(b->state, m, order++, timestamp_ms);
+            delay_message_waits(b, lq, m);
+        } else {
+            purge_one(b, lq, m, fields->removal);
+        }
+    }
+    assert(!fields->is_redrive || order - fields->order == fields->count);
+}
+
+static void
+init_bulk_record(const struct queue *q,
+                 const struct record_bulk *fields,
+                 struct record *record)
+{
+    record->type = fields->is_redrive ? RECORD_REDRIVE : RECORD_PURGE;
+    record->queue = q->number;
+    record->bulk = *fields;
+    if (fields->is_redrive)
+        record->bulk.order = q->next_order;
+}
+
+/* Returns false if the redrive or purge would produce a log record that followers could
+ * not decode. An operation that affects no durable message produces no record. */
+static bool
+bulk_decodes(const struct queue *q, const struct record_bulk *fields)
+{
+    struct record record;
+    init_bulk_record(q, fields, &record);
+    return fields->count == 0 || record_decodes(&record);
+}
+
+static void
+decide_bulk(struct broker *b,
+            struct leader_queue *lq,
+            const struct record_bulk *fields,
+            uint64_t timestamp_ms)
+{
+    struct record record;
+    init_bulk_record(lq->queue, fields, &record);
+    move_all(b, lq, &record.bulk, timestamp_ms);
+    if (fields->count > 0)
+        batch_add(b, lq, &record);
+}
+
+/* Each consecutive range of messages that leader_selects() accepts needs its own
+ * record. The worst case is that every second message matches. */
+BATCH_ASSERT_BOUNDED(LIMIT_BULK_MESSAGES / 2, LIMIT_KEY_BYTES);
+
+static void
+decide_stretches(struct broker *b,
+                 struct leader_queue *lq,
+                 const struct found *found,
+                 uint64_t timestamp_ms)
+{
+    struct bulk_iterator bulk;
+    bulk_begin(&bulk, lq->queue, &found->fields);
+    const struct message *m = bulk_next(&bulk);
+    while (m != NULL) { /* bound: LIMIT_BULK_MESSAGES */
+        struct record_bulk stretch = found->fields;
+        stretch.first = m->id;
+        stretch.count = 0;
+        for (; m != NULL && leader_selects(found, m); m = bulk_next(&bulk)) {
+            stretch.last = m->id;
+            stretch.count += m->fields.durability > 0;
+        }
+        decide_bulk(b, lq, &stretch, timestamp_ms);
+        while (m != NULL && !leader_selects(found, m))
+            m = bulk_next(&bulk);
+    }
+}
+
+static void
+decide(struct broker *b,
+       struct leader_queue *lq,
+       const struct found *found,
+       bool is_audited)
+{
+    uint64_t timestamp_ms = b->clock.time_ms;
+    if (found->fields.count > 0 || is_audited)
+        timestamp_ms = batch_begin_now(b, found->is_sync || is_audited);
+    if (found->text == NULL && found->source == NULL && !found->fields.is_redrive)
+        decide_bulk(b, lq, &found->fields, timestamp_ms);
+    else
+        decide_stretches(b, lq, found, timestamp_ms);
+}
+
+/* Changes the matches in one queue, and accounts for them and for the `dropped` messages. */
+static void
+apply_found(struct broker *b,
+            const struct bulk *bulk,
+            const struct found *found,
+            uint64_t dropped)
+{
+    struct queue *q = found->lq->queue;
+    uint64_t count = found->count + dropped;
+    if (found->count > 0)
+        decide(b, found->lq, found, !bulk->is_expiry);
+    if (count == 0)
+        return;
+    if (!bulk->is_expiry)
+        audit_bulk(b, q, &found->fields, found->text != NULL, count);
+    if (bulk->is_redrive)
+        q->totals.redriven += count;
+    if ((found->fields.states & BULK_STATE_IN_FLIGHT) != 0)
+        update_consumers(b, found->lq);
+}
+
+/* Runs one step on the queues of the range. */
+static enum status
+run_step(struct broker *b,
+         const struct scan_range *range,
+         const struct bulk *bulk,
+         bool is_dry,
+         struct bulk_result *result)
+{
+    const struct queue *q = range->source != NULL ? range->source : range->queue;
+    const unsigned places = range->source != NULL ? PLACES : 1;
+    struct found found[PLACES] = {
+        {.lq = leader_queue_of(q),
+         .fields = {.states = bulk->states,
+                    .reasons = bulk->reasons,
+                    .is_redrive = bulk->is_redrive,
+                    .removal = bulk->is_expiry ? REMOVED_EXPIRED : REMOVED_DELETED,
+                    .before_ms = bulk->before_ms,
+                    .key = bulk->key},
+         .text = bulk->text}};
+    uint64_t dropped[PLACES] = {0};
+    if (range->source != NULL) {
+        found[IN_DLQ] = found[IN_QUEUE];
+        found[IN_DLQ].lq = leader_queue_of(range->queue);
+        found[IN_DLQ].source = q->is_dedicated ? NULL : q;
+        found[IN_DLQ].fields.states =
+            BULK_STATE_WAITING | (bulk->is_redrive ? 0 : BULK_STATE_IN_FLIGHT);
+    }
+    if (is_dry && purges_all(bulk) && !bulk->has_after && !bulk->has_last &&
+        range->queue->counts.paged > 0 && found[IN_DLQ].source == NULL) {
+        for (unsigned i = 0; i < places; i++)
+            result->count +=
+                count_in_states(&found[i].lq->queue->counts, found[i].fields.states);
+        result->seen = result->last;
+        return ST_OK;
+    }
+    for (unsigned i = 0; i < places; i++)
+        if (!is_dry && purges_all(bulk) && found[i].source == NULL)
+            dropped[i] = drop_segments(b, &found[i], bulk, &result->last);
+    /* If segments were dropped, return their message count even if the scan is not done
+     * or has failed. The next call repeats the scan. */
+    enum status status = find_matches(b, *range, bulk, is_dry, found, result);
+    if (is_dry || (status != ST_OK && dropped[IN_QUEUE] + dropped[IN_DLQ] == 0))
+        return status;
+    for (unsigned i = 0; i < places; i++)
+        if (!bulk_decodes(found[i].lq->queue, &found[i].fields))
+            return ST_CORRUPT;
+    for (unsigned i = 0; i < places; i++) {
+        apply_found(b, bulk, &found[i], dropped[i]);
+        result->count += dropped[i];
+    }
+    return ST_OK;
+}
+
+/* Returns true for the first step of a purge that selects all waiting messages. */
+static bool
+begins_complete_purge(const struct bulk *bulk)
+{
+    return (bulk->states & BULK_STATE_WAITING) != 0 && !bulk->is_redrive &&
+           !bulk->is_expiry && !bulk->has_after && bulk->only == NULL &&
+           bulk->max == 0 && bulk->key.size == 0 && bulk->text == NULL &&
+           bulk->reasons == 0 && bulk->before_ms == 0;
+}
+
+static void
+count_lag(const struct broker *b,
+          const struct queue *q,
+          const struct bulk *bulk,
+          struct bulk_result *result)
+{
+    if ((bulk->states & BULK_STATE_WAITING) == 0)
+        return;
+    const struct subscription *sub =
+        subscription_first_of(b->state, slice_from_text(q->name));
+    for (; sub != NULL; sub = subscription_next_of(sub)) {
+        if (begins_complete_purge(bulk) && !sub->fields.position.is_paused)
+            result->skipped += subscription_lag(sub);
+        else
+            result->lag += subscription_lag(sub);
+    }
+}
+
+enum status
+bulk_execute(struct broker *b,
+             struct leader_queue *lq,
+             const struct bulk *bulk,
+             bool is_dry,
+             struct bulk_result *ret_result)
+{
+    assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
+    struct scan_range range = {.queue = lq->queue,
+                               .is_dead = bulk->states == BULK_STATE_DEAD};
+    /* Automatic expiry ignores the dead-letter queue, which has its own retention. */
+    if (range.is_dead && !bulk->is_expiry && (is_dry || !bulk->is_redrive))
+        range = scan_range_of_all_dead(b->state, lq->queue);
+    if ((queue_is_fenced(lq->queue) || queue_is_fenced(range.queue)) && !is_dry)
+        return ST_CLOSED;
+    struct bulk_result result = {.last = bulk->last};
+    if (bulk->only != NULL)
+        result.last = *bulk->only;
+    else if (!bulk->has_last)
+        result.last = scan_last_id(&range);
+    enum status status = run_step(b, &range, bulk, is_dry, &result);
+    if (status != ST_OK)
+        return status;
+    count_lag(b, lq->queue, bulk, &result);
+    /* Most of a subscription's backlog is in the archive. Skip that part too, because
+     * it would refill the subscription. */
+    if (lq->queue->subscription_count > 0 && !is_dry && begins_complete_purge(bulk))
+        subscriptions_skip_lag(b, lq->queue);
+    result.batch = batch_barrier(b);
+    dispatch(b, leader_queue_of(range.queue));
+    *ret_result = result;
+    return ST_OK;
+}
+
+enum status
+broker_bulk(struct broker *b,
+            struct slice name,
+            const struct bulk *bulk,
+            bool is_dry,
+            struct bulk_result *ret_result)
+{
+    struct queue *q = NULL;
+    enum status st = leader_queue_find(b, name, &q);
+    return st == ST_OK ? bulk_execute(b, leader_queue_of(q), bulk, is_dry, ret_result)
+                       : st;
+}
+
+enum status
+broker_redrive(struct broker *b,
+               struct slice name,
+               const struct uuid *id,
+               uint64_t *ret_batch)
+{
+    struct queue *q = NULL;
+    enum status st = leader_queue_find(b, name, &q);
+    if (st != ST_OK)
+        return st;
+    struct message *m = NULL;
+    st = scan_find(b, q, id, FIND_DEAD | FIND_PAGE_IN, &m);
+    if (st != ST_OK)
+        return st;
+    if (m->queue != q)
+        return ST_NOTFOUND;
+    if (m->is_damaged)
+        return ST_CORRUPT;
+    struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD, .only = id};
+    struct bulk_result result;
+    st = bulk_execute(b, leader_queue_of(q), &bulk, false, &result);
+    if (st == ST_OK)
+        *ret_batch = result.batch;
+    return st;
+}

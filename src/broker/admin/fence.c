@@ -1,0 +1,361 @@
+/* Implements broker/admin/fence.h. It determines which queues must move to another cluster
+ * together and changes the phase of their move. It also ends the sessions of fenced queues
+ * and writes their durability-0 messages to the log. */
+#include "broker/admin/fence.h"
+
+#include "base/mem.h"
+#include "broker/api/api.h"
+#include "broker/admin/audit.h"
+#include "broker/backlog/backlog_expiry.h"
+#include "broker/client/client.h"
+#include "broker/delivery/delay.h"
+#include "broker/internal.h"
+#include "broker/leader_queue.h"
+#include "broker/delivery/lease.h"
+#include "broker/admin/operate.h"
+#include "broker/outbox.h"
+#include "broker/delivery/session.h"
+#include "queue/topic/subscription.h"
+#include "queue/task.h"
+
+#include <assert.h>
+#include <string.h>
+
+#define RANK_MAX          8
+#define POSTPONE_MS       1000
+#define STEP_BYTES        (1u << 20) /* The messages that one fence_step() logs. */
+#define STEP_RETRY_MS     10
+/* An upper bound on the size of the records and audit events that replace one moved queue or
+ * topic with an empty placeholder. */
+#define REPLACEMENT_BYTES 6144
+
+_Static_assert((uint64_t)FENCE_GROUP_MAX *REPLACEMENT_BYTES <=
+                   BATCH_GROUP_MAX_BYTES - LIMIT_ENTRY_CLOSE_BYTES,
+               "the end of a move must fit in one log entry");
+
+/* --- Groups --- */
+
+static bool
+is_member(const struct fence_group *group, const struct queue *q)
+{
+    for (uint32_t i = 0; q != NULL && i < group->count; i++)
+        if (group->members[i] == q)
+            return true;
+    return false;
+}
+
+/* Adds q to the group, unless q is NULL or already in the group. Returns false if the group
+ * is full. */
+static bool
+add_member(struct fence_group *group, struct queue *q)
+{
+    if (q == NULL || is_member(group, q))
+        return true;
+    if (group->count == FENCE_GROUP_MAX)
+        return false;
+    group->members[group->count++] = q;
+    return true;
+}
+
+static struct queue *
+fallback_of(const struct state *s, const struct subscription *sub)
+{
+    struct slice name = sub->fields.options.fallback;
+    return name.size == 0 ? NULL : state_queue_by_name(s, name);
+}
+
+/* Adds the queues that can receive messages from q. Returns false if the group is full. */
+static bool
+add_receivers(const struct state *s, struct fence_group *group, const struct queue *q)
+{
+    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
+        const struct subscription *sub = q->topic->subscriptions[i];
+        if (!add_member(group, sub->queue) || !add_member(group, fallback_of(s, sub)))
+            return false;
+    }
+    return add_member(group, queue_dead_target(s, q));
+}
+
+static struct fence_obstacle
+check_member(const struct queue *root, const struct queue *q)
+{
+    if (name_is_reserved(slice_from_text(q->name)))
+        return (struct fence_obstacle){OBSTACLE_RESERVED, q, NULL};
+    if (queue_is_fenced(q))
+        return (struct fence_obstacle){OBSTACLE_FENCED, q, NULL};
+    if (uuid_compare(&q->fence.move, &root->fence.move) != 0)
+        return (struct fence_obstacle){
+            q->fence.phase == FENCE_NONE ? OBSTACLE_ADDED : OBSTACLE_FENCED, q, NULL};
+    for (enum task_kind kind = 0; kind < TASK_KINDS; kind++)
+        if (task_running(q, kind) != NULL)
+            return (struct fence_obstacle){OBSTACLE_TASK, q, q};
+    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
+        const struct subscription *sub = q->topic->subscriptions[i];
+        if (sub->queue == NULL)
+            return (struct fence_obstacle){OBSTACLE_MISSING_QUEUE, q, NULL};
+        if (subscription_lag(sub) > 0)
+            return (struct fence_obstacle){OBSTACLE_BEHIND, sub->queue, q};
+    }
+    return (struct fence_obstacle){OBSTACLE_NONE, NULL, NULL};
+}
+
+/* Checks that q, which is outside the group of moving queues and topics, cannot send
+ * messages to any of them. */
+static struct fence_obstacle
+check_outsider(const struct state *s,
+               const struct fence_group *group,
+               const struct queue *q)
+{
+    const struct queue *to = queue_dead_target(s, q);
+    if (is_member(group, to))
+        return (struct fence_obstacle){OBSTACLE_DEAD_LETTERS, to, q};
+    const struct queue_task *task = task_running(q, TASK_MOVE);
+    to = task == NULL ? NULL : state_queue(s, task->target);
+    if (is_member(group, to))
+        return (struct fence_obstacle){OBSTACLE_TASK, to, q};
+    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++) {
+        const struct subscription *sub = q->topic->subscriptions[i];
+        to = is_member(group, sub->queue) ? sub->queue : fallback_of(s, sub);
+        if (is_member(group, to))
+            return (struct fence_obstacle){OBSTACLE_SUBSCRIPTION, to, q};
+    }
+    return (struct fence_obstacle){OBSTACLE_NONE, NULL, NULL};
+}
+
+struct fence_obstacle
+fence_plan(const struct state *s,
+           const struct queue *root,
+           struct fence_group *ret_group)
+{
+    struct fence_obstacle obstacle = {OBSTACLE_NONE, NULL, NULL};
+    ret_group->count = 1;
+    ret_group->members[0] = state_queue(s, root->number);
+    for (uint32_t i = 0; i < ret_group->count; i++)
+        if (!add_receivers(s, ret_group, ret_group->members[i]))
+            return (struct fence_obstacle){OBSTACLE_SIZE, root, NULL};
+    LIST_FOREACH (node, &s->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        obstacle = is_member(ret_group, q) ? check_member(root, q)
+                                           : check_outsider(s, ret_group, q);
+        if (obstacle.kind != OBSTACLE_NONE)
+            break;
+    }
+    return obstacle;
+}
+
+/* Returns q's rank, from 0 to RANK_MAX, by which a group is sorted so that senders
+ * precede receivers. A topic has the highest rank. A queue ranks above its dead-letter
+ * queue, unless the chain of dead-letter queues is very long or forms a cycle. */
+static int
+rank_of(const struct state *s, const struct queue *q)
+{
+    int rank = 0;
+    if (q->topic != NULL)
+        return RANK_MAX;
+    while (rank < RANK_MAX - 1 && (q = queue_dead_target(s, q)) != NULL)
+        rank++;
+    return rank;
+}
+
+void
+fence_members(const struct state *s,
+              const struct uuid *move,
+              struct fence_group *ret_group)
+{
+    ret_group->count = 0;
+    for (int rank = RANK_MAX; rank >= 0; rank--) {
+        LIST_FOREACH (node, &s->queues) {
+            struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+            if (q->fence.phase != FENCE_NONE &&
+                uuid_compare(&q->fence.move, move) == 0 && rank_of(s, q) == rank &&
+                ret_group->count < FENCE_GROUP_MAX)
+                ret_group->members[ret_group->count++] = q;
+        }
+    }
+}
+
+/* --- Changing the phase --- */
+
+static void
+apply_fence(struct broker *b, const struct queue *q, const struct queue_fence *fence)
+{
+    struct record record = {
+        .type = RECORD_QUEUE_FENCE, .queue = q->number, .fence = *fence};
+    operate_apply(b, &record);
+}
+
+/* Ends all activity on a queue that has just been closed to clients for a move. Each
+ * client receives the replies to its earlier requests before it is disconnected, so it
+ * knows which of its publishes were stored. */
+static void
+evict(struct broker *b, struct leader_queue *lq)
+{
+    polls_refuse(b, lq, FAILURE_MOVING);
+    purge_refuse(b, lq, FAILURE_MOVING);
+    backlog_expiry_end(b, lq);
+    LIST_FOREACH_SAFE (node, &lq->clients) {
+        struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+        outbox_close_fenced(b, c->origin, c->id, batch_barrier(b));
+        client_gone(b, c, c->delivered);
+    }
+    sessions_schedule(b, lq);
+    fence_schedule(b, lq);
+}
+
+/* Resumes a queue after its move was aborted. Resets the time since the queue was last
+ * used, and reschedules its lease and session timers. */
+static void
+reopen(struct broker *b, struct leader_queue *lq)
+{
+    lq->used_ms = b->clock.time_ms;
+    leases_schedule(b, lq);
+    sessions_schedule(b, lq);
+}
+
+void
+broker_set_fence(struct broker *b,
+                 const struct fence_group *group,
+                 const struct queue_fence *fence)
+{
+    assert(b->is_leading && fence->phase != FENCE_MOVED);
+    batch_pin(b);
+    for (uint32_t i = 0; i < group->count; i++)
+        apply_fence(b, group->members[i], fence);
+    batch_unpin(b);
+    for (uint32_t i = 0; i < group->count; i++) {
+        struct leader_queue *lq = leader_queue_of(group->members[i]);
+        if (fence->phase == FENCE_DRAINING)
+            dispatch_pause(b, lq);
+        else if (fence->phase == FENCE_CLOSED)
+            evict(b, lq);
+        else if (fence->phase == FENCE_NONE)
+            reopen(b, lq);
+        dispatch_soon(b, lq);
+    }
+}
+
+/* Creates the empty queue or topic that reserves the name of one that has moved. This
+ * placeholder has the default settings. It needs no passwords, because a login to a fenced
+ * queue is rejected before the password is checked. */
+static void
+create_placeholder(struct broker *b, const char *name, const struct queue_fence *fence)
+{
+    struct queue_spec spec = {.name = slice_from_text(name), .tier = TIER_STANDARD};
+    memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
+    const struct queue *q = operate_create_queue(b, &spec);
+    if (name_is_topic(spec.name))
+        operate_apply(
+            b, &(struct record){.type = RECORD_TOPIC_CREATE, .queue = q->number});
+    apply_fence(b, q, fence);
+}
+
+enum status
+broker_finish_move(struct broker *b, const struct fence_group *group)
+{
+    assert(b->is_leading && group->count > 0);
+    if (!operate_has_queue_ids(b, group->count))
+        return ST_RANGE;
+    /* The deleted queues keep their memory until the deletion has committed. */
+    if (memory_available(b, MEMORY_DELETE, 0, NULL) <
+        (uint64_t)group->count * QUEUE_COST_BYTES)
+        return ST_NOMEM;
+    struct queue_fence fence = group->members[0]->fence;
+    char(*names)[STORED_NAME_BYTES + 1] = mem_calloc(group->count, sizeof *names);
+    fence.phase = FENCE_MOVED;
+    for (uint32_t i = 0; i < group->count; i++)
+        memcpy(names[i], group->members[i]->name, sizeof *names);
+    batch_pin(b);
+    /* Ignore errors from broker_delete_queue(). It always refuses to delete NAME.dlq,
+     * the dead-letter queue of a dedicated queue (queue/topic/subscription.h), but deleting
+     * the dedicated queue NAME also deletes NAME.dlq. */
+    for (uint32_t i = 0; i < group->count; i++) {
+        uint64_t batch;
+        (void)!broker_delete_queue(b, slice_from_text(names[i]), &batch);
+    }
+    for (uint32_t i = 0; i < group->count; i++)
+        create_placeholder(b, names[i], &fence);
+    batch_unpin(b);
+    mem_free(names);
+    return ST_OK;
+}
+
+/* --- Fenced queues --- */
+
+bool
+fence_blocks_name(const struct state *s, struct slice name)
+{
+    const struct queue *q = name.size == 0 ? NULL : state_queue_by_name(s, name);
+    return q != NULL && queue_is_fenced(q);
+}
+
+bool
+fence_is_settled(const struct queue *q)
+{
+    return q->session_order.count == 0 && q->volatile_ledger.entered == 0;
+}
+
+void
+fence_schedule(struct broker *b, struct leader_queue *lq)
+{
+    if (lq->queue->fence.phase >= FENCE_CLOSED && !fence_is_settled(lq->queue))
+        timer_set(b, &lq->timers[TIMER_FENCE], b->clock.time_ms + STEP_RETRY_MS);
+}
+
+/* Replaces a waiting or leased durability-0 message with a waiting message of durability 1 that has
+ * the same id and order number. */
+static void
+make_durable(struct broker *b, struct leader_queue *lq, struct message *m)
+{
+    struct record record;
+    record.type = RECORD_PUBLISH;
+    record.queue = lq->queue->number;
+    record.publish = message_publish(m);
+    record.publish.fields.durability = 1;
+    delay_message_leaves(lq, m);
+    batch_begin(b, false);
+    m = message_make_durable(b->state, m, &record.publish);
+    batch_add(b, lq, &record);
+    delay_message_waits(b, lq, m);
+}
+
+void
+fence_step(struct broker *b, struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    if (q->fence.phase >= FENCE_CLOSED && q->session_order.count == 0 && !b->is_full &&
+        !b->is_quiet && lq->fence_batch < b->batches.first) {
+        struct tree_node *next = message_ids_lower(&q->messages, &lq->fence_seen, true);
+        uint64_t bytes = 0;
+        for (int i = 0; next != NULL && i < LIMIT_BULK_MESSAGES && bytes < STEP_BYTES;
+             i++) {
+            struct message *m = CONTAINER_OF(next, struct message, in_ids);
+            next = tree_next(next);
+            lq->fence_seen = m->id;
+            work_charge(b, WORK_VISIT_STEPS);
+            if (m->fields.durability > 0)
+                continue;
+            bytes += message_cost_bytes(m);
+            make_durable(b, lq, m);
+            lq->fence_batch = batch_open_number(b);
+        }
+        if (next == NULL)
+            lq->fence_seen = (struct uuid){{0}};
+    }
+    /* This record is small, so a full disk must not keep the queue from moving away. */
+    leader_queue_replicate_ledger(b, lq);
+    fence_schedule(b, lq);
+}
+
+bool
+fence_postpones(struct broker *b, struct timer *timer)
+{
+    enum timer_kind kind = timer->kind;
+    if (kind != TIMER_LEASES && kind != TIMER_ACKS && kind != TIMER_REVOKE &&
+        kind != TIMER_EXPIRY && kind != TIMER_PRODUCERS)
+        return false;
+    const struct leader_queue *lq = timer->owner;
+    if (!queue_is_fenced(lq->queue))
+        return false;
+    timer_set(b, timer, b->clock.time_ms + POSTPONE_MS);
+    return true;
+}

@@ -1,0 +1,214 @@
+/* Applies lists of changes to the metadata of queues and topics, and logs the results. */
+#include "broker/admin/metadata.h"
+
+#include "base/text/text.h"
+#include "broker/tenant/change_rate.h"
+#include "broker/internal.h"
+#include "broker/admin/operate.h"
+#include "broker/api/policy.h"
+
+static struct slice
+contents(const struct bytes *buffer)
+{
+    return slice_of(buffer->data, buffer->size);
+}
+
+/* Replaces or inserts an entry. If is_removal is true, removes the entry with that name instead.
+ * The entry may borrow from the map. */
+static void
+edit(struct bytes *map, const struct metadata_entry *entry, bool is_removal)
+{
+    struct reader r = reader_of(contents(map));
+    struct bytes result = {0};
+    struct metadata_entry old;
+    bool is_pending = !is_removal;
+    while (metadata_next(&r, &old)) {
+        int order = metadata_compare(entry, &old);
+        if (is_pending && order <= 0) {
+            metadata_put(&result, entry);
+            is_pending = false;
+        }
+        if (order != 0)
+            metadata_put(&result, &old);
+    }
+    if (is_pending)
+        metadata_put(&result, entry);
+    bytes_fini(map);
+    *map = result;
+}
+
+static unsigned
+edit_policy(struct bytes *map, struct slice sid, struct slice statement)
+{
+    struct bytes policy = {0};
+    unsigned code = policy_edit(metadata_attribute(contents(map), METADATA_POLICY), sid,
+                                statement, &policy);
+    struct metadata_entry entry = {METADATA_ATTRIBUTE, slice_from_text(METADATA_POLICY),
+                                   contents(&policy)};
+    if (code == 0)
+        edit(map, &entry, policy.size == 0);
+    bytes_fini(&policy);
+    return code;
+}
+
+static unsigned
+apply_change(struct bytes *map,
+             enum metadata_change change,
+             const struct metadata_entry *entry)
+{
+    struct slice value;
+    if (!utf8_is_valid(entry->name) || !utf8_is_valid(entry->value))
+        return FAILURE_ARGUMENT;
+    if (entry->kind == METADATA_TAG && !metadata_is_tag(entry->name, entry->value))
+        return FAILURE_TAG;
+    if (change == METADATA_ADD_STATEMENT)
+        return edit_policy(map, entry->name, entry->value);
+    if (change == METADATA_REMOVE_STATEMENT)
+        return edit_policy(map, entry->name, slice_of(NULL, 0));
+    if (change != METADATA_DEFAULT ||
+        !metadata_find(contents(map), entry->kind, entry->name, &value))
+        edit(map, entry, change == METADATA_REMOVE);
+    return 0;
+}
+
+static unsigned
+count_tags(struct slice map)
+{
+    struct reader r = reader_of(map);
+    struct metadata_entry entry;
+    unsigned count = 0;
+    while (metadata_next(&r, &entry))
+        count += entry.kind == METADATA_TAG;
+    return count;
+}
+
+/* Checks that the owner of q, or the creator of a new queue, may store more_bytes more. */
+static unsigned
+admit(const struct broker *b, const struct queue *q, uint64_t more_bytes)
+{
+    struct tenant *owner = q != NULL ? q->tenant : operate_creator(b);
+    return b->is_full ? FAILURE_NO_DISK_SPACE
+                      : memory_admit_objects(b, owner, ACCOUNT_METADATA, more_bytes);
+}
+
+unsigned
+broker_metadata_prepare(const struct broker *b,
+                        const struct queue *q,
+                        struct slice changes,
+                        struct bytes *ret_map)
+{
+    struct slice old = metadata_slice(q == NULL ? NULL : q->metadata);
+    struct reader r = reader_of(changes);
+    struct metadata_entry entry;
+    enum metadata_change change;
+    bytes_put_slice(ret_map, old);
+    for (unsigned count = 0; metadata_next_change(&r, &change, &entry); count++) {
+        unsigned code = count < METADATA_CHANGES ? apply_change(ret_map, change, &entry)
+                                                 : FAILURE_TAGS;
+        if (code != 0)
+            return code;
+        if (ret_map->size > METADATA_BYTES)
+            return FAILURE_METADATA_SIZE;
+    }
+    if (!reader_done(&r))
+        return FAILURE_ARGUMENT;
+    if (count_tags(contents(ret_map)) > METADATA_TAGS)
+        return FAILURE_TAGS;
+    if (slice_equal(contents(ret_map), old))
+        return 0;
+    unsigned code =
+        ret_map->size > old.size ? admit(b, q, ret_map->size - old.size) : 0;
+    return code != 0 ? code : change_rate_admit(b, q, ret_map->size);
+}
+
+static uint64_t
+store(struct broker *b, const struct queue *q, struct slice map)
+{
+    if (slice_equal(map, metadata_slice(q->metadata)))
+        return batch_required_for_read(b);
+    struct record record = {
+        .type = RECORD_METADATA_SET, .queue = q->number, .metadata = map};
+    /* The batch's timestamp becomes the queue's changed_ms, so it must be current. */
+    batch_begin_now(b, true);
+    return operate_apply(b, &record);
+}
+
+static uint64_t
+store_with_grant(struct broker *b,
+                 const struct queue *q,
+                 struct slice map,
+                 struct dead_grant grant)
+{
+    struct bytes result = {0};
+    struct metadata_entry entry = {METADATA_ATTRIBUTE,
+                                   slice_from_text(METADATA_GRANTOR), grant.grantor};
+    bytes_put_slice(&result, map);
+    edit(&result, &entry, grant.is_suspended || grant.grantor.size == 0);
+    entry.name = slice_from_text(METADATA_DENIED_GRANTOR);
+    edit(&result, &entry, !grant.is_suspended);
+    uint64_t batch = store(b, q, contents(&result));
+    bytes_fini(&result);
+    return batch;
+}
+
+uint64_t
+broker_metadata_store(struct broker *b, const struct queue *q, struct slice map)
+{
+    return store_with_grant(b, q, map,
+                            metadata_dead_grant(metadata_slice(q->metadata)));
+}
+
+void
+broker_metadata_set_grant(struct broker *b,
+                          const struct queue *q,
+                          struct dead_grant grant)
+{
+    if (q->metadata != NULL || grant.grantor.size > 0)
+        (void)store_with_grant(b, q, metadata_slice(q->metadata), grant);
+}
+
+static bool
+names_tag(struct slice changes, struct slice name)
+{
+    struct reader r = reader_of(changes);
+    struct metadata_entry entry;
+    enum metadata_change change;
+    while (metadata_next_change(&r, &change, &entry))
+        if (entry.kind == METADATA_TAG && slice_equal(entry.name, name))
+            return true;
+    return false;
+}
+
+bool
+broker_metadata_differs(const struct queue *q,
+                        struct slice changes,
+                        struct metadata_entry *ret_entry)
+{
+    struct slice map = metadata_slice(q->metadata);
+    struct reader r = reader_of(changes);
+    enum metadata_change change;
+    bool has_tags = false;
+    while (metadata_next_change(&r, &change, ret_entry)) {
+        struct slice value;
+        bool exists = metadata_find(map, ret_entry->kind, ret_entry->name, &value);
+        bool is_equal = exists && slice_equal(value, ret_entry->value);
+        if ((change == METADATA_SET && !is_equal) ||
+            (change == METADATA_RESET && exists && !is_equal) ||
+            (change == METADATA_REMOVE && exists))
+            return true;
+        has_tags |= ret_entry->kind == METADATA_TAG;
+    }
+    r = reader_of(map);
+    while (has_tags && q->topic == NULL && metadata_next(&r, ret_entry))
+        if (ret_entry->kind == METADATA_TAG && !names_tag(changes, ret_entry->name))
+            return true;
+    return false;
+}
+
+bool
+broker_allows_dead_letters(const struct queue *target, struct slice source)
+{
+    return policy_allows_source(
+        metadata_attribute(metadata_slice(target->metadata), METADATA_REDRIVE_ALLOW),
+        source);
+}

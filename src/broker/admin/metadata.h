@@ -1,0 +1,56 @@
+/* Changes the metadata of queues and topics, which consists of tags and stored attributes
+ * (queue/metadata_fields.h).
+ *
+ * A change has two steps. broker_metadata_prepare() computes the new map and performs all
+ * checks, and broker_metadata_store() logs the map. A caller can therefore check everything
+ * first, and then create a queue or change its settings in the same log entry as the metadata
+ * (batch_pin()). Leader only. */
+#ifndef HF_BROKER_METADATA_H
+#define HF_BROKER_METADATA_H
+
+#include "queue/metadata_fields.h"
+
+struct broker;
+struct queue;
+
+/* Applies an encoded list of changes to a copy of the metadata of q, and stores the result in
+ * the empty buffer ret_map. The caller frees that buffer, also after an error. If q is NULL, the
+ * map is for a queue that the current actor (broker/admin/audit.h) is about to create.
+ *
+ * Returns 0 or one of these error codes:
+ * - FAILURE_ARGUMENT if the list is malformed or a text is not UTF-8.
+ * - FAILURE_TAG if a tag's name or value is too long or contains a control character.
+ * - FAILURE_TAGS or FAILURE_METADATA_SIZE if the result exceeds a limit.
+ * - FAILURE_STATEMENT_EXISTS or FAILURE_NO_STATEMENT if a change to the policy is impossible.
+ * - FAILURE_NO_DISK_SPACE or an error of memory_admit() if the map cannot
+ *   grow. */
+unsigned broker_metadata_prepare(const struct broker *b,
+                                 const struct queue *q,
+                                 struct slice changes,
+                                 struct bytes *ret_map) MUST_USE;
+
+/* Replaces the metadata of q with a map from broker_metadata_prepare(), unless the two are equal.
+ * The queue keeps its current struct dead_grant.
+ * Returns the number of the batch whose commit the reply must wait for. */
+uint64_t
+broker_metadata_store(struct broker *b, const struct queue *q, struct slice map);
+
+/* Replaces the grant in the metadata of q, unless it is equal. This needs no admission, because a
+ * revocation must not fail. `grant` may borrow from that metadata. */
+void broker_metadata_set_grant(struct broker *b,
+                               const struct queue *q,
+                               struct dead_grant grant);
+
+/* Compares the metadata of an existing queue with the changes of a request to create that queue.
+ * Returns true if they differ, and stores the first differing entry, which borrows from
+ * `changes` or from q, in *ret_entry. Only the attributes that the changes name are compared. If
+ * the changes contain any tag, they must contain exactly the queue's tags, as in SQS. A topic may have further tags, as in SNS. */
+bool broker_metadata_differs(const struct queue *q,
+                             struct slice changes,
+                             struct metadata_entry *ret_entry);
+
+/* Returns true unless the RedriveAllowPolicy of `target` forbids the queue named `source` to make
+ * `target` its dead-letter queue. */
+bool broker_allows_dead_letters(const struct queue *target, struct slice source);
+
+#endif

@@ -1,0 +1,480 @@
+/* Implements operator commands for queues, credentials, settings, sessions and dead
+ * letters. Each change is an ordinary record, and the caller waits for the commit of
+ * the returned batch.
+ *
+ * An operation that puts the operator's values into a record first checks it with
+ * record_decodes(). If that fails, it returns ST_CORRUPT and changes nothing. */
+#include "broker/admin/operate.h"
+
+#include "base/mem.h"
+#include "broker/admin/admin.h"
+#include "broker/api/api.h"
+#include "broker/admin/audit.h"
+#include "broker/tenant/authz.h"
+#include "broker/broker.h"
+#include "broker/client/client.h"
+#include "broker/delivery/dead_letters.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/tenant/grants.h"
+#include "broker/admin/import.h"
+#include "broker/internal.h"
+#include "broker/leader_queue.h"
+#include "broker/outbox.h"
+#include "broker/delivery/retry.h"
+#include "broker/delivery/session.h"
+#include "broker/client/subscriber.h"
+#include "broker/admin/task.h"
+#include "broker/topic/topics.h"
+#include "queue/record/format_version.h"
+#include "queue/record/record_check.h"
+#include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
+
+#include <assert.h>
+#include <string.h>
+
+bool
+broker_is_host_label(struct slice name)
+{
+    for (size_t i = 0; i < name.size; i++) {
+        uint8_t c = name.data[i];
+        bool is_end = i == 0 || i == name.size - 1;
+        if (!((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') ||
+              (c == '-' && !is_end)))
+            return false;
+    }
+    return name.size <= LIMIT_HOST_LABEL_BYTES;
+}
+
+static enum status
+check_name(struct slice stored)
+{
+    struct slice name = name_plain(stored);
+    for (size_t i = 0; i < name.size; i++) {
+        uint8_t c = name.data[i];
+        if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
+              (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.'))
+            return ST_INVALID;
+    }
+    if (name.size == 0 ||
+        name.size > (name_is_topic(stored) ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES))
+        return ST_INVALID;
+    return ST_OK;
+}
+
+bool
+operate_is_queue_name(struct slice name)
+{
+    return !name_is_topic(name) && check_name(name) == ST_OK;
+}
+
+/* Returns true if the record concerns a queue that ends with its clients' connections. */
+static bool
+is_transient(const struct broker *b, const struct record *record)
+{
+    if (record->type == RECORD_QUEUE_CREATE)
+        return name_is_transient(record->create.name);
+    const struct queue *q = state_queue(b->state, record->queue);
+    return q != NULL && name_is_transient(slice_from_text(q->name));
+}
+
+uint64_t
+operate_apply(struct broker *b, const struct record *record)
+{
+    /* After a configuration change, the leader delays all output until the other nodes
+     * have applied the change. Changes to short-lived AMQP queues are exempt, because
+     * they are frequent and AMQP does not depend on the delay. */
+    bool is_config = !is_transient(b, record);
+    uint64_t timestamp_ms = batch_begin(b, true);
+    audit_record(b, record);
+    state_apply_record(b->state, record, timestamp_ms);
+    batch_add(b, NULL, record);
+    if (is_config)
+        batch_set_config(b);
+    return batch_open_number(b);
+}
+
+uint32_t
+broker_format_version(const struct broker *b)
+{
+    return b->state->format_version;
+}
+
+enum status
+broker_raise_format_version(struct broker *b, uint32_t version, uint64_t *ret_batch)
+{
+    if (!b->is_leading)
+        return ST_NOTLEADER;
+    if (version > FORMAT_VERSION_CURRENT)
+        return ST_RANGE;
+    if (version <= b->state->format_version)
+        return ST_EXISTS;
+    struct record record;
+    record.type = RECORD_FORMAT_VERSION;
+    record.queue = 0;
+    record.format_version = version;
+    *ret_batch = operate_apply(b, &record);
+    audit_format_version(b);
+    return ST_OK;
+}
+
+bool
+operate_has_queue_ids(const struct broker *b, uint32_t count)
+{
+    return b->state->next_queue <= QUEUE_NUMBER_LIMIT - count;
+}
+
+/* An access key that has the admin permission on "*" and no explicit quota acts as the
+ * operator. The queues that it creates get no owner, because clients that log in with
+ * the passwords of those queues would otherwise inherit the key's unlimited quotas. */
+struct tenant *
+operate_creator(const struct broker *b)
+{
+    if (b->actor.kind == ACTOR_ANONYMOUS)
+        return b->state->anonymous;
+    struct tenant *t =
+        b->actor.kind == ACTOR_KEY
+            ? tenant_find(b->state, slice_of(b->actor.name, b->actor.name_size))
+            : NULL;
+    return t != NULL && t->quotas.is_exempt && t->quotas.explicit_mask == 0 ? NULL : t;
+}
+
+unsigned
+operate_admit_queues(const struct broker *b, uint32_t count)
+{
+    struct tenant *t = operate_creator(b);
+    unsigned code =
+        quota_admit(t, QUOTA_QUEUES, count, LIMIT_QUEUES - b->state->queue_count);
+    return code != 0 ? code
+                     : memory_admit_objects(b, t, ACCOUNT_QUEUES,
+                                            (uint64_t)count * QUEUE_COST_BYTES);
+}
+
+static void
+init_create_record(const struct broker *b,
+                   const struct queue_spec *spec,
+                   struct record *record)
+{
+    const struct tenant *owner = operate_creator(b);
+    record->type = RECORD_QUEUE_CREATE;
+    record->queue = b->state->next_queue;
+    record->create.owner = slice_from_text(owner == NULL ? "" : owner->id);
+    record->create.name = spec->name;
+    record->create.tier = spec->tier;
+    memcpy(record->create.settings, spec->settings, sizeof spec->settings);
+    memcpy(record->create.logins, spec->logins, sizeof spec->logins);
+}
+
+enum status
+operate_check_queue(const struct broker *b, const struct queue_spec *spec)
+{
+    const struct state *s = b->state;
+    if (!b->is_leading)
+        return ST_NOTLEADER;
+    enum status status = check_name(spec->name);
+    if (status != ST_OK || (name_is_reserved(spec->name) && !spec->may_be_reserved))
+        return ST_INVALID;
+    if (state_queue_by_name(s, spec->name) != NULL)
+        return ST_EXISTS;
+    if (s->queue_count >= LIMIT_QUEUES || !operate_has_queue_ids(b, 1))
+        return ST_RANGE;
+    struct record record;
+    init_create_record(b, spec, &record);
+    if (!record_decodes(&record))
+        return ST_CORRUPT;
+    return b->is_full ? ST_FULL : ST_OK;
+}
+
+struct queue *
+operate_create_queue(struct broker *b, const struct queue_spec *spec)
+{
+    struct state *s = b->state;
+    struct record record;
+    init_create_record(b, spec, &record);
+    /* The batch's timestamp becomes the queue's created_ms, so it must be current. */
+    batch_begin_now(b, true);
+    operate_apply(b, &record);
+    return leader_queue_new(b, state_queue(s, record.queue))->queue;
+}
+
+enum status
+broker_create_queue(struct broker *b,
+                    const struct queue_spec *spec,
+                    uint64_t *ret_batch)
+{
+    enum status status =
+        name_is_topic(spec->name) ? ST_INVALID : operate_check_queue(b, spec);
+    if (status != ST_OK)
+        return status;
+    unsigned code = operate_admit_queues(b, 1);
+    if (code != 0)
+        return code == FAILURE_QUOTA_QUEUES ? ST_DENIED : ST_NOMEM;
+    batch_pin(b);
+    const struct queue *q = operate_create_queue(b, spec);
+    audit_creation(b, q);
+    grants_adopt_dead_target(b, q);
+    batch_unpin(b);
+    *ret_batch = batch_open_number(b);
+    return ST_OK;
+}
+
+#define DELETION_STEPS (128 * WORK_DECISION_STEPS)
+
+/* Deletes a queue and closes its clients. The caller must have called batch_pin(), so
+ * that all records go into one entry. */
+static void
+delete_queue(struct broker *b, struct queue *q)
+{
+    struct leader_queue *lq = leader_queue_of(q);
+    struct record record;
+    record.type = RECORD_QUEUE_DELETE;
+    record.queue = q->number;
+    uint64_t number = batch_open_number(b);
+    polls_refuse(b, lq, FAILURE_NO_QUEUE);
+    purge_refuse(b, lq, FAILURE_NO_QUEUE);
+    LIST_FOREACH_SAFE (node, &lq->clients) {
+        struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+        outbox_close(b, c, number);
+        c->consumer = NULL;
+        client_free(b, c);
+    }
+    /* The messages are freed when the deletion commits. */
+    work_charge(b, DELETION_STEPS +
+                       WORK_VISIT_STEPS * (q->counts.messages - q->counts.paged));
+    leader_queue_free(b, lq);
+    operate_apply(b, &record);
+    assert(batch_open_number(b) == number);
+}
+
+enum status
+broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
+{
+    struct queue *q = NULL;
+    enum status st = leader_queue_find(b, name, &q);
+    if (st != ST_OK)
+        return st;
+    if (queue_of_dlq(b->state, q) != NULL)
+        return ST_CONFLICT;
+    if (q->topic != NULL) {
+        for (uint32_t i = 0; i < q->topic->subscription_count; i++)
+            subscriber_pause_if_denied(b, q->topic->subscriptions[i]);
+        topic_stop_backfills(b, q);
+    }
+    struct queue *dlq = dead_letters_queue(b->state, q);
+    batch_pin(b);
+    task_runners_cancel(
+        b, leader_queue_of(q)); /* Records the end of each task in the audit log. */
+    if (dlq != NULL)
+        task_runners_cancel(b, leader_queue_of(dlq));
+    import_cancel(b, q);
+    import_cancel(b, dlq);
+    delete_queue(b, q);
+    if (dlq != NULL)
+        delete_queue(b, dlq);
+    batch_unpin(b);
+    *ret_batch = batch_open_number(b);
+    return ST_OK;
+}
+
+/* Replaces the password of one role of a queue. If ret_closed is not NULL, also revokes
+ * all existing logins of that role and stores the number of closed connections in
+ * ret_closed. */
+static enum status
+set_login(struct broker *b,
+          struct slice name,
+          const struct record_login_set *set,
+          uint64_t *ret_batch,
+          uint32_t *ret_closed)
+{
+    struct queue *q = NULL;
+    enum status st = leader_queue_find(b, name, &q);
+    if (st != ST_OK)
+        return st;
+    struct record record;
+    record.type = RECORD_LOGIN_SET;
+    record.queue = q->number;
+    record.login = *set;
+    if (!record_decodes(&record))
+        return ST_CORRUPT;
+    /* The administrator's password of a dedicated queue also applies to NAME.dlq. */
+    const struct queue *queues[] = {
+        q, set->role == ROLE_ADMIN ? dead_letters_queue(b->state, q) : NULL, NULL};
+    batch_pin(b);
+    for (unsigned i = 0; queues[i] != NULL; i++) {
+        record.queue = queues[i]->number;
+        record.login.login.revocations =
+            queues[i]->logins[set->role].revocations + (ret_closed != NULL);
+        *ret_batch = operate_apply(b, &record);
+    }
+    batch_unpin(b);
+    for (unsigned i = 0; ret_closed != NULL && queues[i] != NULL; i++)
+        *ret_closed += authz_enforce(b, leader_queue_of(queues[i]));
+    return ST_OK;
+}
+
+enum status
+broker_set_login(struct broker *b,
+                 struct slice name,
+                 const struct record_login_set *set,
+                 uint64_t *ret_batch)
+{
+    return set_login(b, name, set, ret_batch, NULL);
+}
+
+enum status
+broker_revoke_login(struct broker *b,
+                    struct slice name,
+                    const struct record_login_set *set,
+                    uint64_t *ret_batch,
+                    uint32_t *ret_closed)
+{
+    *ret_closed = 0;
+    return set_login(b, name, set, ret_batch, ret_closed);
+}
+
+/* A dedicated queue's dlq-retention-secs is the retention of its dead-letter queue. */
+static void
+copy_retention_to_dlq(struct broker *b, const struct queue *q)
+{
+    const struct queue *dlq = dead_letters_queue(b->state, q);
+    uint64_t secs = q->settings[SETTING_DLQ_RETENTION_SECS];
+    if (dlq == NULL || dlq->settings[SETTING_RETENTION_SECS] == secs)
+        return;
+    struct record record = {
+        .type = RECORD_SETTINGS_SET,
+        .queue = dlq->number,
+        .settings = {2,
+                     {{SETTING_RETENTION_SECS, secs},
+                      {SETTING_DLQ_RETENTION_SECS, secs}}},
+    };
+    operate_apply(b, &record);
+}
+
+enum status
+broker_set_settings(struct broker *b,
+                    struct slice name,
+                    const struct record_settings_set *set,
+                    uint64_t *ret_batch)
+{
+    struct queue *q = NULL;
+    enum status st = leader_queue_find(b, name, &q);
+    if (st != ST_OK)
+        return st;
+    struct record record = {
+        .type = RECORD_SETTINGS_SET, .queue = q->number, .settings = *set};
+    if (!record_decodes(&record))
+        return ST_CORRUPT;
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct setting_info *info = setting_info(set->items[i].id);
+        if (set->items[i].value < info->min || set->items[i].value > info->max)
+            return ST_RANGE;
+        if (set->items[i].id == SETTING_KEY_MODE && q->counts.messages > 0 &&
+            set->items[i].value != q->settings[SETTING_KEY_MODE])
+            return ST_EXISTS;
+        if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE &&
+            (q->is_dedicated || queue_of_dlq(b->state, q) != NULL) &&
+            set->items[i].value != q->settings[SETTING_DEAD_LETTER_QUEUE])
+            return ST_CONFLICT;
+    }
+    retry_complete_settings(&record.settings, q->settings, false);
+    batch_pin(b);
+    *ret_batch = operate_apply(b, &record);
+    for (uint32_t i = 0; i < set->count; i++)
+        if (set->items[i].id == SETTING_DLQ_RETENTION_SECS)
+            copy_retention_to_dlq(b, q);
+        else if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE)
+            grants_adopt_dead_target(b, q);
+    batch_unpin(b);
+    admin_settings_changed(b, leader_queue_of(q));
+    dispatch(b, leader_queue_of(q)); /* A higher key-limit can unblock messages. */
+    return ST_OK;
+}
+
+void
+broker_pause_queue(struct broker *b, const struct queue *q, bool is_paused)
+{
+    struct record record = {
+        .type = RECORD_QUEUE_PAUSE, .queue = q->number, .is_paused = is_paused};
+    assert(b->is_leading);
+    if (q->is_paused == is_paused)
+        return;
+    operate_apply(b, &record);
+    if (is_paused)
+        dispatch_pause(b, leader_queue_of(q));
+    /* Forget the failed deliveries so far. The operator has intervened, so only new
+     * failures show that the consumers are still broken. */
+    failures_clear(leader_queue_of(q));
+    dispatch(b, leader_queue_of(q));
+}
+
+enum status
+broker_admin_request(struct broker *b, struct slice name, struct request *r)
+{
+    struct queue *q = NULL;
+    enum status st = leader_queue_find(b, name, &q);
+    if (st != ST_OK) {
+        rpc_free(&r->rpc);
+        return st;
+    }
+    struct tenant *caller = operate_creator(b);
+    /* The admin handlers need a client. One on the stack is sufficient, because the
+     * broker keeps a pointer to a client only if it subscribes to pushes, which is
+     * disabled below. */
+    struct client temporary = {
+        .id = r->rpc.conn,
+        .lq = leader_queue_of(q),
+        .tenant = caller != NULL ? caller : q->tenant,
+        .phase = CLIENT_OPEN,
+        .type = QUEUE_DISTRIBUTE,
+        .role = ROLE_ADMIN,
+    };
+    if (r->rpc.kind != RPC_ADMIN) {
+        reply_refuse(b, &temporary, r, r->code, BATCH_NONE);
+        return ST_OK;
+    }
+    r->admin->has_subscribe = false;
+    if (request_is_remote(r))
+        /* Reject a holdfastctl command that is wrapped in an admin request
+         * (ADMIN_REMOTE). The caller is an operator, who can run such commands
+         * directly. */
+        r->code = FAILURE_COMMAND;
+    admin_handle(b, &temporary, r);
+    return ST_OK;
+}
+
+enum status
+broker_end_session(struct broker *b,
+                   struct slice name,
+                   uint64_t number,
+                   uint64_t *ret_batch)
+{
+    struct queue *q = NULL;
+    enum status st = leader_queue_find(b, name, &q);
+    struct session *x = st == ST_OK ? queue_session_by_number(q, number) : NULL;
+    if (x == NULL)
+        return st == ST_OK ? ST_NOTFOUND : st;
+    struct client *c = consumer_of(x)->client;
+    session_finish(b, consumer_of(x));
+    *ret_batch = batch_open_number(b);
+    if (c != NULL) {
+        outbox_close(b, c, *ret_batch);
+        client_free(b, c);
+    }
+    dispatch(b, leader_queue_of(q));
+    return ST_OK;
+}
+
+bool
+broker_session_is_live(const struct session *x)
+{
+    return x->leader != NULL && consumer_of(x)->client != NULL;
+}
+
+uint64_t
+broker_logged_in(const struct queue *q, enum login_role role)
+{
+    const struct leader_queue *lq = leader_queue_of(q);
+    return lq == NULL ? 0
+                      : lq->logged_in[QUEUE_DISTRIBUTE][role] +
+                            lq->logged_in[QUEUE_COPY][role];
+}

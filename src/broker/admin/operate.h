@@ -1,0 +1,136 @@
+/* Declares the operations that operators (holdfastctl) and admin clients use to redrive
+ * or purge messages in bulk, and to manage queues, sessions and connections. */
+#ifndef HF_BROKER_OPERATE_H
+#define HF_BROKER_OPERATE_H
+
+#include "queue/state.h"
+#include "rpc/rpc.h"
+
+struct broker;
+struct leader_queue;
+struct queue_spec;
+
+/* Selects the messages for a bulk redrive or purge. They must match the filters and
+ * have ids above `after` and at most `last`. If only `states` is set, all messages in
+ * those states are selected. */
+struct bulk {
+    bool is_redrive; /* False for a purge. A redrive requires BULK_STATE_DEAD. */
+    uint8_t states;  /* A mask of BULK_STATE values (queue/message/bulk.h). */
+    uint8_t reasons;
+    /* True for automatic expiry, which is not audited and selects only resident
+     * messages. */
+    bool is_expiry;
+    bool has_after;
+    bool has_last;
+    struct uuid after;
+    struct uuid last;
+    /* If not NULL, the id of the only message to select, which must be resident. */
+    const struct uuid *only;
+    uint64_t before_ms; /* Selects messages dead-lettered before this time. */
+    struct slice key;
+    /* If not NULL, selects the messages for which a consumer last reported this text as
+     * the failure reason. The text may also match the reason's masked form
+     * (base/text/mask.h). An empty text selects the messages without a reason. */
+    const struct slice *text;
+    uint32_t max; /* The maximum number of messages, or 0 for no limit. */
+};
+
+struct bulk_result {
+    uint64_t count; /* The messages affected, or matched in a dry run. */
+    /* For a purge of waiting messages, the parts of the queue's lag (queue/topic/subscription.h) that
+     * the step has skipped and that remain. */
+    uint64_t skipped;
+    uint64_t lag;
+    /* True if the step stopped before the end of the id range. To continue, run another
+     * step with bulk.after set to this result's `seen`. */
+    bool has_more;
+    struct uuid seen; /* The last id that was examined. */
+    /* The end of the id range: bulk.last if it was set, or else the greatest current
+     * id. */
+    struct uuid last;
+    uint64_t batch; /* The batch that the reply must wait for. */
+};
+
+/* Runs one atomic step of a bulk redrive or purge, which examines at most
+ * LIMIT_BULK_MESSAGES messages, and stores the outcome in *ret_result. If is_dry is
+ * true, the matching messages are only counted. A purge without a filter or a maximum
+ * also drops entire segments of paged-out messages, without reading them.
+ *
+ * The function also counts or purges the queue's dead letters in its dead-letter queue
+ * (broker/delivery/dead_letters.h). Redriving those requires a task (broker/admin/task.h).
+ *
+ * Returns ST_NOTLEADER, ST_NOTFOUND if the queue does not exist, or ST_FULL for a
+ * redrive when the disks are full. Returns ST_NOMEM for a redrive if dead letters are paged out
+ * and the node is short of memory. Also has the errors of scan_range(), so the caller
+ * must repeat the call after ST_AGAIN. Nothing has changed after an error. */
+enum status broker_bulk(struct broker *b,
+                        struct slice name,
+                        const struct bulk *bulk,
+                        bool is_dry,
+                        struct bulk_result *ret_result) MUST_USE;
+/* Works like broker_bulk() for a queue that the caller has already found. */
+enum status bulk_execute(struct broker *b,
+                         struct leader_queue *lq,
+                         const struct bulk *bulk,
+                         bool is_dry,
+                         struct bulk_result *ret_result) MUST_USE;
+
+/* Runs an admin request on the named queue for a caller that has no client connection,
+ * and takes ownership of r. The request may be one that the parser rejected.
+ * r->rpc.conn must not be the id of a client. A request to subscribe to pushes is
+ * ignored.
+ *
+ * broker_take_rpcs() returns r with its reply, unless this node stops leading first.
+ * Returns ST_NOTLEADER or ST_NOTFOUND after freeing r. */
+enum status
+broker_admin_request(struct broker *b, struct slice name, struct request *r) MUST_USE;
+
+/* Executes a record that changes queues, credentials, settings or access keys: adds its
+ * audit event, applies it to the state and adds it to the open batch. Returns the
+ * number of that batch. Private to src/broker. */
+uint64_t operate_apply(struct broker *b, const struct record *record);
+/* Returns the tenant that owns the queues which the current actor (broker/admin/audit.h) creates, or
+ * NULL if they get no owner. */
+struct tenant *operate_creator(const struct broker *b);
+/* Returns 0 if the current actor's max-queues and its memory allow `count` more queues. Otherwise
+ * returns FAILURE_QUOTA_QUEUES or an error of memory_admit(). Private to src/broker. */
+unsigned operate_admit_queues(const struct broker *b, uint32_t count) MUST_USE;
+/* Returns true if count more queue ids can be assigned. An id is never reused. */
+bool operate_has_queue_ids(const struct broker *b, uint32_t count);
+/* Checks whether a queue can be created, with the errors of broker_create_queue().
+ * Private to src/broker. */
+enum status operate_check_queue(const struct broker *b,
+                                const struct queue_spec *spec) MUST_USE;
+
+/* Creates a queue that has passed operate_check_queue(), without an audit event.
+ * Private to src/broker. */
+struct queue *operate_create_queue(struct broker *b, const struct queue_spec *spec);
+
+/* Returns true if a queue name is a valid host name label. */
+bool broker_is_host_label(struct slice name);
+
+/* Ends a connected or saved session, closes its connection and requeues its unacked
+ * messages. Returns ST_NOTLEADER, or ST_NOTFOUND if the queue or session does not
+ * exist. */
+enum status broker_end_session(struct broker *b,
+                               struct slice name,
+                               uint64_t number,
+                               uint64_t *ret_batch) MUST_USE;
+/* Works like broker_set_login(), and also ends the connections, sessions and other
+ * activity of clients that logged in with an earlier password of the role
+ * (broker/tenant/authz.h). Stores the number of closed connections in ret_closed. */
+enum status broker_revoke_login(struct broker *b,
+                                struct slice name,
+                                const struct record_login_set *set,
+                                uint64_t *ret_batch,
+                                uint32_t *ret_closed) MUST_USE;
+/* Returns true if this node leads and the session has a connection. */
+bool broker_session_is_live(const struct session *x);
+/* Returns the number of clients that are logged in to q with the given role, in either
+ * distribute or copy mode. Returns 0 on a follower. */
+uint64_t broker_logged_in(const struct queue *q, enum login_role role);
+
+/* Returns true if a queue, but not a topic, may have this name. */
+bool operate_is_queue_name(struct slice name);
+
+#endif

@@ -1,0 +1,170 @@
+/* Authorizes API requests, routes them to their handlers and posts their replies. */
+#include "broker/api/api.h"
+
+#include "broker/tenant/access.h"
+#include "broker/tenant/authz.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/delivery/expiry.h"
+#include "broker/admin/fence.h"
+#include "broker/internal.h"
+#include "broker/delivery/lease.h"
+#include "broker/outbox.h"
+#include "queue/message/leased.h"
+#include "queue/topic/subscription.h"
+
+void
+api_reply(struct broker *b, struct api_request *request, uint64_t required_batch)
+{
+    outbox_post(b, NULL, &request->rpc, required_batch);
+}
+
+void
+api_refuse(struct broker *b, struct api_request *request, unsigned code)
+{
+    b->refusals[code - FAILURE_FIRST]++;
+    request->code = (uint16_t)code;
+    api_reply(b, request, batch_barrier(b));
+}
+
+/* The lease timer may still be waiting for its turn, and a zero-length lease ends before that timer
+ * is due. */
+void
+api_catch_up(struct broker *b, struct leader_queue *lq)
+{
+    const struct message *first = leased_first(lq->queue);
+    if (first != NULL && first->until_ms <= b->clock.time_ms) {
+        leases_expire(b, lq);
+        dispatch(b, lq);
+    }
+    if (expiry_is_due(b, lq))
+        expiry_step(b, lq);
+}
+
+static bool
+may_browse(const struct broker *b,
+           const struct queue *q,
+           const struct api_request *request)
+{
+    return request->operation == API_RECEIVE && request->verdict.may_browse &&
+           q != NULL && queue_of_dlq(b->state, q) != NULL;
+}
+
+unsigned
+api_authorize(struct broker *b, const struct queue *q, struct api_request *request)
+{
+    if (!authz_allow_api(b, q, request))
+        return FAILURE_DENIED;
+    if (!access_denies(b->state, q, &request->verdict))
+        return 0;
+    if (!may_browse(b, q, request))
+        return FAILURE_DLQ_PERMISSION;
+    request->flags |= API_BROWSES;
+    return 0;
+}
+
+/* Returns the queue or topic that the request names, or NULL. An operation that manages
+ * queues never finds a topic. An operation on messages, such as SEND, finds a topic by
+ * its stored name, "topics/NAME". It also accepts the plain NAME, unless a queue has
+ * that name or the topic was created through SNS. */
+static const struct queue *
+api_target(const struct broker *b, const struct api_request *request)
+{
+    struct slice name = slice_of(request->queue, request->queue_size);
+    if (request->operation >= API_QUEUE_CREATE)
+        return name_is_topic(name) == (request->operation >= API_TOPIC_CREATE)
+                   ? state_queue_by_name(b->state, name)
+                   : NULL;
+    const struct queue *q = state_queue_or_topic(b->state, name);
+    if (q != NULL && q->topic != NULL && !name_is_topic(name) &&
+        metadata_attribute(metadata_slice(q->metadata), METADATA_CREATED_BY).size > 0)
+        return NULL;
+    return q;
+}
+
+/* Returns true if the request must be rejected because it involves a fenced queue,
+ * which is closed to clients during a move or import. The request involves q, and any
+ * queue that it names as a dead-letter queue or as the target of a move task. A request
+ * that lists queues or topics is exempt. */
+static bool
+is_fenced(const struct broker *b,
+          const struct queue *q,
+          const struct api_request *request)
+{
+    enum api_operation operation = request->operation;
+    if (operation == API_QUEUE_LIST || operation == API_TOPIC_LIST)
+        return false;
+    bool has_target = operation == API_QUEUE_CREATE || operation == API_QUEUE_SET ||
+                      operation == API_MOVE_START;
+    return (q != NULL && queue_is_fenced(q)) ||
+           (has_target && fence_blocks_name(b->state, slice_of(request->target,
+                                                               request->target_size)));
+}
+
+void
+api_handle(struct broker *b, struct api_request *request)
+{
+    const struct queue *q = api_target(b, request);
+    unsigned code = api_authorize(b, q, request);
+    if (code == 0 && is_fenced(b, q, request))
+        code = FAILURE_MOVING;
+    if (code != 0) {
+        api_refuse(b, request, code);
+        return;
+    }
+    if (request->operation >= API_QUEUE_CREATE &&
+        request->operation <= API_QUEUE_SOURCES) {
+        api_queue(b, q, request);
+        return;
+    }
+    if (request->operation >= API_TOPIC_CREATE) {
+        if (request->operation >= API_SUBSCRIPTION_CREATE)
+            api_subscription(b, q, request);
+        else
+            api_topic(b, q, request);
+        return;
+    }
+    if (q == NULL || (q->topic != NULL && request->operation != API_SEND)) {
+        api_refuse(b, request, q == NULL ? FAILURE_NO_QUEUE : FAILURE_IS_TOPIC);
+        return;
+    }
+    leader_queue_of(q)->used_ms = b->clock.time_ms;
+    switch (request->operation) {
+    case API_SEND:
+        api_send(b, leader_queue_of(q), request);
+        return;
+    case API_RECEIVE:
+    case API_PEEK:
+        api_receive(b, leader_queue_of(q), request);
+        return;
+    case API_DELETE:
+    case API_EXTEND:
+        api_settle(b, leader_queue_of(q), request);
+        return;
+    case API_PURGE:
+        api_purge(b, leader_queue_of(q), request);
+        return;
+    case API_MOVE_START:
+    case API_MOVE_LIST:
+    case API_MOVE_CANCEL:
+        api_move(b, leader_queue_of(q), request);
+        return;
+    case API_QUEUE_CREATE:
+    case API_QUEUE_SET:
+    case API_QUEUE_GET:
+    case API_QUEUE_DELETE:
+    case API_QUEUE_LIST:
+    case API_QUEUE_SOURCES:
+    case API_TOPIC_CREATE:
+    case API_TOPIC_SET:
+    case API_TOPIC_GET:
+    case API_TOPIC_DELETE:
+    case API_TOPIC_LIST:
+    case API_SUBSCRIPTION_CREATE:
+    case API_SUBSCRIPTION_SET:
+    case API_SUBSCRIPTION_GET:
+    case API_SUBSCRIPTION_DELETE:
+    case API_SUBSCRIPTION_LIST:
+        break;
+    }
+    api_refuse(b, request, FAILURE_COMMAND);
+}

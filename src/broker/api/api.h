@@ -1,0 +1,148 @@
+/* Handles API requests (rpc/api_request.h), which name their queue and need no login
+ * session. The SQS, SNS and SMQ APIs use them.
+ *
+ *   api_send.c     SEND
+ *   api_receive.c  RECEIVE and PEEK, including long polls
+ *   api_settle.c   DELETE and EXTEND
+ *   api_purge.c    PURGE
+ *   api_move.c     START, LIST and CANCEL of moves
+ *   api_queue.c    CREATE, SET, GET, DELETE, LIST and SOURCES of queues
+ *   api_topic.c    CREATE, SET, GET, DELETE and LIST of topics
+ *   api_subscription.c  CREATE, SET, GET, DELETE and LIST of subscriptions */
+#ifndef HF_BROKER_API_H
+#define HF_BROKER_API_H
+
+#include "rpc/api_request.h"
+
+struct broker;
+struct leader_queue;
+struct poll;
+struct queue;
+
+/* Checks permissions and passes the request to the handler of its operation. Takes
+ * ownership of request. */
+void api_handle(struct broker *b, struct api_request *request);
+/* Checks that the request's credential permits the requested operation on q. q is NULL
+ * if the queue does not exist. Returns 0 or an error code. Sets API_BROWSES in a
+ * receive request that may inspect messages but not lease them. */
+unsigned api_authorize(struct broker *b,
+                       const struct queue *q,
+                       struct api_request *request) MUST_USE;
+/* Requeues leased messages whose RECEIVE reply never reached the client. `request` has
+ * the flag API_UNDELIVERED and lists their receipt handles. The messages return to
+ * their old positions, and the deliveries are not counted. Leases that have already
+ * ended are ignored. Takes ownership of `request` and sends no reply. */
+void api_release_leases(struct broker *b, struct api_request *request);
+
+/* --- Handlers. Each takes ownership of the request and replies now or later. --- */
+
+/* Publishes the request's messages and replies with a result for each. */
+void api_send(struct broker *b, struct leader_queue *lq, struct api_request *request);
+
+/* Leases or peeks at messages. If none is ready, the request may become a long poll. */
+void
+api_receive(struct broker *b, struct leader_queue *lq, struct api_request *request);
+
+/* Deletes messages or changes their leases by receipt handle. */
+void api_settle(struct broker *b, struct leader_queue *lq, struct api_request *request);
+
+/* Starts a purge and replies when it is complete. Rejects the request with
+ * FAILURE_PURGED if a purge is running or started within the last minute. */
+void api_purge(struct broker *b, struct leader_queue *lq, struct api_request *request);
+
+/* Starts, lists or cancels the move tasks of a dead-letter queue. */
+void api_move(struct broker *b, struct leader_queue *lq, struct api_request *request);
+
+/* Creates, changes, describes, deletes or lists queues. q is the queue that the request names, or NULL if none exists. */
+void api_queue(struct broker *b, const struct queue *q, struct api_request *request);
+/* Creates, changes, describes, deletes or lists topics. `topic` is the topic that the request names,
+ * or NULL. */
+void
+api_topic(struct broker *b, const struct queue *topic, struct api_request *request);
+/* Creates, changes, describes, deletes or lists subscriptions. `topic` is the topic that the request
+ * names, or NULL. */
+void api_subscription(struct broker *b,
+                      const struct queue *topic,
+                      struct api_request *request);
+/* Returns the first topic whose plain name sorts at or after `name`, or NULL. If `strictly` is true,
+ * skips an exact match. state_queue_next() returns the following topics, and then queues. */
+const struct queue *
+api_topic_from(const struct broker *b, struct slice name, bool strictly);
+/* Converts a status from broker/admin/operate.c to an error code for clients. */
+unsigned api_code_of(enum status status);
+/* Calls api_reply() with required_batch if `code` is 0, and otherwise api_refuse(). */
+void api_finish(struct broker *b,
+                struct api_request *request,
+                unsigned code,
+                uint64_t required_batch);
+/* Compares the settings and the metadata changes of a request to create a queue or topic with the
+ * existing one, q. Returns 0 if they match. Otherwise describes the difference in the request's
+ * reply fields and returns FAILURE_QUEUE_DIFFERS. */
+unsigned api_queue_compare(const struct queue *q, struct api_request *request) MUST_USE;
+/* Applies the request's settings and metadata changes to the queue or topic q, in one log entry.
+ * Returns 0 and stores the batch that the reply must wait for in *ret_batch, or returns an error
+ * code and changes nothing. */
+unsigned api_queue_change(struct broker *b,
+                          const struct queue *q,
+                          const struct api_request *request,
+                          uint64_t *ret_batch) MUST_USE;
+/* Expires the leases and messages that are due but whose timers have not fired yet.
+ * Call it before a request reads messages. */
+void api_catch_up(struct broker *b, struct leader_queue *lq);
+/* Sends `request`, whose reply fields the caller has filled in, back to its client once
+ * required_batch is committed. Takes ownership of `request`. */
+void api_reply(struct broker *b, struct api_request *request, uint64_t required_batch);
+/* Rejects the entire request with an error code, and takes ownership of it. The reply
+ * waits for the commit of a new entry, so it cannot be based on stale state. */
+void api_refuse(struct broker *b, struct api_request *request, unsigned code);
+
+/* --- Long polls: receive requests that wait for a message --- */
+
+/* Delivers the available messages to the queue's first long poll. A message must be
+ * ready and a poll must exist. */
+void polls_serve(struct broker *b, struct leader_queue *lq);
+/* Replies to a long poll that has timed out, and frees the poll. */
+void poll_end(struct broker *b, struct poll *poll);
+/* Replies to each receive request that waits for a page-in and can now get a full
+ * reply. If no further page-in is expected, requests without a wait time are completed,
+ * and the others continue as ordinary long polls. */
+void polls_after_page_in(struct broker *b, struct leader_queue *lq);
+/* Frees the long polls of a connection that has closed, without replying. */
+void poll_forget(struct broker *b, const struct rpc_msg *closed);
+
+/* Frees the queue's long polls that came through the gateway with this origin number,
+ * without replying. */
+void polls_forget_origin(struct broker *b, struct leader_queue *lq, uint16_t origin);
+/* Stops or resumes deliveries to the long polls that came through the gateway with this
+ * origin number. Their timeouts keep running. The caller must dispatch the queue after
+ * resuming. */
+void polls_pause_origin(struct leader_queue *lq, uint16_t origin, bool is_paused);
+/* Rejects all long polls of a queue with an error code, before the queue is deleted. */
+void polls_refuse(struct broker *b, struct leader_queue *lq, unsigned code);
+/* Rejects each long poll of the queue whose credential no longer permits it to
+ * receive. */
+void polls_enforce(struct broker *b, struct leader_queue *lq);
+/* Frees all long polls of a queue without replying. Call it when this node stops
+ * leading. */
+void polls_drop(struct broker *b, struct leader_queue *lq);
+
+/* --- Purges in progress --- */
+
+/* Runs the next step of the queue's purge when TIMER_PURGE fires. */
+void purge_step(struct broker *b, struct leader_queue *lq);
+/* Ends the queue's purge, if one is running, and rejects its request with an error
+ * code. */
+void purge_refuse(struct broker *b, struct leader_queue *lq, unsigned code);
+
+/* Stops the queue's purge and rejects the purge request, if the credential of that
+ * request no longer permits a purge. */
+void purge_enforce(struct broker *b, struct leader_queue *lq);
+
+/* Ends the queue's purge, if one is running, without replying. */
+void purge_drop(struct leader_queue *lq);
+
+/* Returns true if the topic has the attribute ArchivePolicy. API requests can then replay its
+ * messages, and cannot delete it. */
+bool api_topic_has_archive_policy(const struct queue *topic);
+
+#endif

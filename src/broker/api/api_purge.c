@@ -1,0 +1,136 @@
+/* Handles purge requests. A purge deletes all messages that the queue had when the
+ * request arrived, except dead letters.
+ *
+ * It runs in steps, so that a large queue does not block other clients. After a
+ * failover, the new leader restarts an unfinished purge when the request is retried. */
+#include "broker/api/api.h"
+
+#include "base/mem.h"
+#include "broker/admin/audit.h"
+#include "broker/delivery/expiry.h"
+#include "broker/internal.h"
+#include "broker/admin/operate.h"
+#include "broker/timer.h"
+#include "queue/message/bulk.h"
+#include "queue/message/dedup.h"
+
+#define PURGE_AGAIN_MS 60000
+
+struct purge {
+    struct api_request *request;
+    /* The newest message id when the request arrived. Later messages are not purged. */
+    struct uuid last;
+    struct uuid seen; /* The last message id that the purge has processed. */
+    bool has_seen;
+};
+
+/* Returns the newest id among the queue's messages and deduplication entries. */
+static struct uuid
+newest_id(const struct queue *q)
+{
+    struct uuid newest = scan_max_id(q, false);
+    const struct dedup *dedup = dedup_last(q);
+    if (dedup != NULL && uuid_compare(&dedup->id, &newest) > 0)
+        newest = dedup->id;
+    return newest;
+}
+
+/* Frees the purge and returns its request, which the caller then owns. */
+static struct api_request *
+end(struct leader_queue *lq)
+{
+    struct api_request *request = lq->purge->request;
+    mem_free(lq->purge);
+    lq->purge = NULL;
+    return request;
+}
+
+/* Runs one step of the purge. Deduplication ids are removed before messages. A message
+ * that a client sends again during the purge is therefore accepted as new, and is not
+ * purged. */
+static void
+bulk(struct broker *b, struct leader_queue *lq)
+{
+    struct purge *purge = lq->purge;
+    if (!expiry_forget(b, lq, &purge->last)) {
+        timer_set(b, &lq->timers[TIMER_PURGE], b->clock.time_ms);
+        return;
+    }
+    struct bulk bulk = {
+        .states = BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT,
+        .has_after = purge->has_seen,
+        .after = purge->seen,
+        .has_last = true,
+        .last = purge->last,
+    };
+    struct bulk_result result;
+    broker_set_actor(b, &purge->request->actor);
+    enum status status = bulk_execute(b, lq, &bulk, false, &result);
+    broker_set_actor(b, NULL);
+    if (status == ST_AGAIN) {
+        timer_set(b, &lq->timers[TIMER_PURGE], b->clock.time_ms);
+        return;
+    }
+    /* A purge is allowed even on a full disk, so only its scan can fail. */
+    if (status != ST_OK) {
+        lq->purged_ms = 0; /* The client may retry at once. */
+        api_refuse(b, end(lq), scan_failure(status));
+        return;
+    }
+    purge->has_seen = true;
+    purge->seen = result.seen;
+    if (result.has_more)
+        timer_set(b, &lq->timers[TIMER_PURGE], b->clock.time_ms);
+    else
+        api_reply(b, end(lq), result.batch);
+}
+
+void
+purge_step(struct broker *b, struct leader_queue *lq)
+{
+    struct current_request outer = reply_log_begin(b, &lq->purge->request->rpc, true);
+    bulk(b, lq);
+    reply_log_end(b, outer);
+}
+
+void
+purge_refuse(struct broker *b, struct leader_queue *lq, unsigned code)
+{
+    if (lq->purge != NULL)
+        api_refuse(b, end(lq), code);
+}
+
+void
+purge_enforce(struct broker *b, struct leader_queue *lq)
+{
+    unsigned code =
+        lq->purge == NULL ? 0 : api_authorize(b, lq->queue, lq->purge->request);
+    if (code == 0)
+        return;
+    timer_cancel(b, &lq->timers[TIMER_PURGE]);
+    lq->purged_ms = 0; /* Another client may purge at once. */
+    api_refuse(b, end(lq), code);
+}
+
+void
+purge_drop(struct leader_queue *lq)
+{
+    if (lq->purge != NULL)
+        rpc_free(&end(lq)->rpc);
+}
+
+void
+api_purge(struct broker *b, struct leader_queue *lq, struct api_request *request)
+{
+    uint64_t now_ms = b->clock.time_ms;
+    bool is_soon = lq->purged_ms != 0 && now_ms < lq->purged_ms + PURGE_AGAIN_MS;
+    if (lq->purge != NULL || is_soon) {
+        api_refuse(b, request, FAILURE_PURGED);
+        return;
+    }
+    lq->purged_ms = now_ms;
+    lq->purge = mem_calloc(1, sizeof *lq->purge);
+    lq->purge->request = request;
+    lq->purge->last = newest_id(lq->queue);
+    bulk(b, lq);
+}

@@ -1,0 +1,395 @@
+/* Handles API requests that create, change, describe, delete and list queues.
+ *
+ * A queue that is created here has no credentials. WebSocket clients can use it after
+ * an operator creates credentials with 'holdfastctl login rotate'. */
+#include "broker/api/api.h"
+
+#include "base/mem.h"
+#include "broker/tenant/access.h"
+#include "broker/backlog/backlog_expiry.h"
+#include "broker/delivery/delay.h"
+#include "broker/internal.h"
+#include "broker/admin/metadata.h"
+#include "broker/admin/operate.h"
+
+#include <string.h>
+
+static struct slice
+queue_name(const struct api_request *request)
+{
+    return slice_of(request->queue, request->queue_size);
+}
+
+unsigned
+api_code_of(enum status status)
+{
+    switch (status) {
+    case ST_OK:
+        return 0;
+    case ST_NOTFOUND:
+        return FAILURE_NO_QUEUE;
+    case ST_FULL:
+        return FAILURE_NO_DISK_SPACE;
+    case ST_NOMEM:
+        return FAILURE_NO_MEMORY;
+    case ST_CONFLICT:
+        return FAILURE_IN_USE;
+    case ST_RANGE:
+    case ST_EXISTS:
+    case ST_INVALID:
+        return FAILURE_SETTING;
+    case ST_VERSION:
+    case ST_AGAIN:
+    case ST_NOTLEADER:
+    case ST_CLOSED:
+    case ST_TIMEOUT:
+    case ST_DENIED:
+    case ST_CORRUPT:
+    case ST_IO:
+        break;
+    }
+    return FAILURE_INTERNAL;
+}
+
+void
+api_finish(struct broker *b, struct api_request *request, unsigned code, uint64_t batch)
+{
+    if (code != 0)
+        api_refuse(b, request, code);
+    else
+        api_reply(b, request, batch);
+}
+
+/* Adds the dead-letter queue that the request names to the request's settings. Returns
+ * false if that queue does not exist, is a topic or is the queue itself. */
+static bool
+add_target(const struct broker *b, struct api_request *request)
+{
+    struct slice name = slice_of(request->target, request->target_size);
+    const struct queue *target =
+        name.size == 0 ? NULL : state_queue_by_name(b->state, name);
+    if (!request->has_dead_letter_queue)
+        return true;
+    if (name.size > 0 && (target == NULL || target->topic != NULL ||
+                          slice_equal(name, queue_name(request))))
+        return false;
+    for (unsigned i = 0; i < request->setting_count; i++)
+        if (request->settings[i].id == SETTING_DEAD_LETTER_QUEUE)
+            /* A request may not contain the dead-letter-queue setting itself, because
+             * its value is an internal queue id. Clients name the queue in `target`
+             * instead. */
+            return false;
+    request->settings[request->setting_count++] = (struct api_setting){
+        .id = SETTING_DEAD_LETTER_QUEUE, .value = target == NULL ? 0 : target->number};
+    return true;
+}
+
+static bool
+is_in_range(const struct api_request *request)
+{
+    for (unsigned i = 0; i < request->setting_count; i++) {
+        const struct setting_info *info = setting_info(request->settings[i].id);
+        if (request->settings[i].value < info->min ||
+            request->settings[i].value > info->max)
+            return false;
+    }
+    return true;
+}
+
+/* Returns true if the request would start to use a dead-letter queue whose RedriveAllowPolicy
+ * does not allow that. q is the source queue, or NULL if it does not exist yet. */
+static bool
+is_target_denied(const struct broker *b,
+                 const struct queue *q,
+                 const struct api_request *request)
+{
+    if (!request->has_dead_letter_queue || request->target_size == 0)
+        return false;
+    const struct queue *target =
+        state_queue_by_name(b->state, slice_of(request->target, request->target_size));
+    if (q != NULL && q->settings[SETTING_DEAD_LETTER_QUEUE] == target->number)
+        return false;
+    return !broker_allows_dead_letters(target, queue_name(request));
+}
+
+static struct slice
+changes_of(const struct api_request *request)
+{
+    return slice_of(request->changes.data, request->changes.size);
+}
+
+/* Computes the metadata that the request gives q, or a new queue if q is NULL. Works like
+ * broker_metadata_prepare(), and also enforces the rule of SQS that a throughput limit for each
+ * message group requires deduplication within each group. */
+static unsigned
+prepare_metadata(const struct broker *b,
+                 const struct queue *q,
+                 const struct api_request *request,
+                 struct bytes *ret_map)
+{
+    const uint64_t *settings = q != NULL ? q->settings : b->queue_settings;
+    uint64_t scope = settings[SETTING_DEDUP_SCOPE];
+    unsigned code = broker_metadata_prepare(b, q, changes_of(request), ret_map);
+    if (code != 0)
+        return code;
+    struct slice limit = metadata_attribute(slice_of(ret_map->data, ret_map->size),
+                                            METADATA_THROUGHPUT_LIMIT);
+    /* Enforce the rule only for a new queue, or if the request changes the throughput
+     * limit or sets dedup-scope. An operator can break the rule by setting dedup-scope
+     * with an admin command, and unrelated requests must still succeed afterwards. */
+    bool is_affected =
+        q == NULL || !slice_equal(limit, metadata_attribute(metadata_slice(q->metadata),
+                                                            METADATA_THROUGHPUT_LIMIT));
+    for (unsigned i = 0; i < request->setting_count; i++) {
+        if (request->settings[i].id == SETTING_DEDUP_SCOPE) {
+            scope = request->settings[i].value;
+            is_affected = true;
+        }
+    }
+    return is_affected && scope != DEDUP_SCOPE_KEY &&
+                   slice_equal(limit, slice_from_text(METADATA_PER_GROUP))
+               ? FAILURE_THROUGHPUT_LIMIT
+               : 0;
+}
+
+unsigned
+api_queue_compare(const struct queue *q, struct api_request *request)
+{
+    struct metadata_entry entry;
+    for (unsigned i = 0; i < request->setting_count; i++) {
+        const struct api_setting *wanted = &request->settings[i];
+        request->differing_setting = wanted->id;
+        if (!wanted->is_default && q->settings[wanted->id] != wanted->value)
+            return FAILURE_QUEUE_DIFFERS;
+    }
+    request->differing_setting = SETTING_COUNT;
+    if (!broker_metadata_differs(q, changes_of(request), &entry))
+        return 0;
+    struct bytes map = {0};
+    entry.value = slice_of(NULL, 0);
+    metadata_put(&map, &entry);
+    request->metadata = blob_copy(slice_of(map.data, map.size));
+    bytes_fini(&map);
+    return FAILURE_QUEUE_DIFFERS;
+}
+
+static unsigned
+create_new(struct broker *b, struct api_request *request, uint64_t *ret_batch)
+{
+    struct queue_spec spec = {.name = queue_name(request), .tier = TIER_STANDARD};
+    struct bytes map = {0};
+    memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
+    for (unsigned i = 0; i < request->setting_count; i++)
+        spec.settings[request->settings[i].id] = request->settings[i].value;
+    unsigned code = prepare_metadata(b, NULL, request, &map);
+    if (code == 0) {
+        batch_pin(b);
+        enum status st = broker_create_queue(b, &spec, ret_batch);
+        if (st == ST_OK)
+            (void)broker_metadata_store(b, state_queue_by_name(b->state, spec.name),
+                                        slice_of(map.data, map.size));
+        batch_unpin(b);
+        code = st == ST_RANGE    ? FAILURE_QUEUES
+               : st == ST_DENIED ? FAILURE_QUOTA_QUEUES
+                                 : api_code_of(st);
+    }
+    bytes_fini(&map);
+    request->is_new = code == 0;
+    return code;
+}
+
+static void
+create(struct broker *b, const struct queue *q, struct api_request *request)
+{
+    uint64_t batch = 0;
+    unsigned code;
+    if (!add_target(b, request)) {
+        code = FAILURE_NO_TARGET;
+    } else if (!is_in_range(request)) {
+        code = FAILURE_SETTING;
+    } else if (q != NULL) {
+        code = api_queue_compare(q, request);
+        batch = batch_required_for_read(b);
+    } else if (is_target_denied(b, NULL, request)) {
+        code = FAILURE_REDRIVE_DENIED;
+    } else {
+        code = create_new(b, request, &batch);
+    }
+    api_finish(b, request, code, batch);
+}
+
+unsigned
+api_queue_change(struct broker *b,
+                 const struct queue *q,
+                 const struct api_request *request,
+                 uint64_t *ret_batch)
+{
+    struct record_settings_set set = {.count = 0};
+    struct bytes map = {0};
+    for (; set.count < request->setting_count; set.count++) {
+        set.items[set.count].id = request->settings[set.count].id;
+        set.items[set.count].value = request->settings[set.count].value;
+    }
+    unsigned code = prepare_metadata(b, q, request, &map);
+    bool changes_map = code == 0 && !slice_equal(slice_of(map.data, map.size),
+                                                 metadata_slice(q->metadata));
+    *ret_batch = batch_required_for_read(b);
+    if (changes_map)
+        batch_pin(b);
+    if (code == 0 && set.count > 0)
+        code = api_code_of(
+            broker_set_settings(b, slice_from_text(q->name), &set, ret_batch));
+    if (code == 0 && changes_map)
+        *ret_batch = broker_metadata_store(b, q, slice_of(map.data, map.size));
+    if (changes_map)
+        batch_unpin(b);
+    bytes_fini(&map);
+    return code;
+}
+
+static void
+set(struct broker *b, const struct queue *q, struct api_request *request)
+{
+    uint64_t batch = 0;
+    unsigned code = !add_target(b, request) ? FAILURE_NO_TARGET
+                    : is_target_denied(b, q, request)
+                        ? FAILURE_REDRIVE_DENIED
+                        : api_queue_change(b, q, request, &batch);
+    api_finish(b, request, code, batch);
+}
+
+/* Stores the settings and message counts of q in the zeroed *info. */
+static void
+describe(struct broker *b, const struct queue *q, struct api_queue *info)
+{
+    const struct queue *target = queue_dead_target(b->state, q);
+    uint64_t delayed = delays_count(b, leader_queue_of(q));
+    uint64_t elsewhere = q->counts.in_flight + q->counts.dead + delayed;
+    memcpy(info->settings, q->settings, sizeof info->settings);
+    if (target != NULL)
+        memcpy(info->dead_letter_queue, target->name,
+               strnlen(target->name, API_NAME_BYTES));
+    info->created_ms = q->created_ms;
+    info->changed_ms = q->changed_ms;
+    info->waiting = q->counts.messages - elsewhere;
+    info->delayed = delayed;
+    info->in_flight = q->counts.in_flight;
+    info->dead = q->counts.dead;
+}
+
+static void
+get(struct broker *b, const struct queue *q, struct api_request *request)
+{
+    /* If the queue has little data on disk, wait briefly until its expired messages are
+     * removed, so that the reported counters do not include them. */
+    if (backlog_expiry_catch_up(b, leader_queue_of(q), parked_arrival_ms(b)) &&
+        park_api(b, leader_queue_of(q), request, EXPIRY_WAIT_MS))
+        return;
+    struct api_queue *info = mem_try_calloc(1, sizeof *info);
+    if (info == NULL) {
+        api_refuse(b, request, FAILURE_NO_MEMORY);
+        return;
+    }
+    api_catch_up(b, leader_queue_of(q));
+    describe(b, q, info);
+    request->info = info;
+    if (request->wants_metadata && q->metadata != NULL)
+        request->metadata = blob_get(q->metadata);
+    api_reply(b, request, batch_required_for_read(b));
+}
+
+static void delete (struct broker *b, struct api_request *request)
+{
+    uint64_t batch = 0;
+    enum status st = broker_delete_queue(b, queue_name(request), &batch);
+    api_finish(b, request, api_code_of(st), batch);
+}
+
+/* --- Lists --- */
+
+static bool
+begins_with(const char *name, struct slice prefix)
+{
+    return strlen(name) >= prefix.size &&
+           (prefix.size == 0 || memcmp(name, prefix.data, prefix.size) == 0);
+}
+
+/* Returns true if q belongs in the listing, which omits topics and requires the client's access key to
+ * have a permission on q. If source_of is not NULL, only queues that use source_of as
+ * their dead-letter queue are listed. */
+static bool
+is_listed(const struct state *s,
+          const struct api_request *request,
+          const struct queue *q,
+          const struct queue *source_of)
+{
+    struct access_verdict verdict;
+    if (name_is_topic(slice_from_text(q->name)) ||
+        name_is_reserved(slice_from_text(q->name)))
+        return false;
+    if (source_of != NULL &&
+        q->settings[SETTING_DEAD_LETTER_QUEUE] != source_of->number)
+        return false;
+    return request->viewer == NULL ||
+           (access_check(request->viewer, slice_from_text(q->name), UINT8_MAX,
+                         &verdict) &&
+            !access_denies(s, q, &verdict));
+}
+
+/* Replies with one page of queue names in sorted order, and with their descriptions if the request
+ * asks for them. Unlike get(), this function does not first remove expired messages, because a
+ * page can have 1,000 queues. */
+static void
+list(struct broker *b, const struct queue *source_of, struct api_request *request)
+{
+    struct slice prefix = slice_of(request->prefix, request->prefix_size);
+    struct slice after = slice_of(request->after, request->after_size);
+    uint32_t left = request->count == 0 || request->count > API_LIST_COUNT
+                        ? API_LIST_COUNT
+                        : request->count;
+    if (request->operation == API_QUEUE_LIST && request->wants_metadata) {
+        request->info = mem_try_calloc(left, sizeof *request->info);
+        if (request->info == NULL) {
+            api_refuse(b, request, FAILURE_NO_MEMORY);
+            return;
+        }
+    }
+    const struct queue *q = state_queue_from(b->state, prefix, false);
+    const struct queue *next =
+        after.size == 0 ? q : state_queue_from(b->state, after, true);
+    if (q != NULL && next != NULL && strcmp(next->name, q->name) > 0)
+        q = next;
+    for (; q != NULL && next != NULL && begins_with(q->name, prefix);
+         q = state_queue_next(q)) {
+        work_charge(b, WORK_VISIT_STEPS);
+        if (!is_listed(b->state, request, q, source_of))
+            continue;
+        request->has_more = left == 0;
+        if (left-- == 0)
+            break;
+        bytes_put_u8(&request->names, (uint8_t)strlen(q->name));
+        bytes_put_text(&request->names, q->name);
+        if (request->info != NULL)
+            describe(b, q, &request->info[request->listed_count++]);
+    }
+    api_reply(b, request, batch_required_for_read(b));
+}
+
+void
+api_queue(struct broker *b, const struct queue *q, struct api_request *request)
+{
+    if (request->operation == API_QUEUE_CREATE)
+        create(b, q, request);
+    else if (request->operation == API_QUEUE_LIST)
+        list(b, NULL, request);
+    else if (q == NULL)
+        api_refuse(b, request, FAILURE_NO_QUEUE);
+    else if (request->operation == API_QUEUE_SET)
+        set(b, q, request);
+    else if (request->operation == API_QUEUE_GET)
+        get(b, q, request);
+    else if (request->operation == API_QUEUE_DELETE)
+        delete (b, request);
+    else
+        list(b, q, request);
+}

@@ -1,0 +1,303 @@
+/* Deletes messages and changes their leases by receipt handle.
+ *
+ * The handle of a message's current lease is always accepted. If the request has the
+ * flag API_ACCEPTS_OVERDUE, the handle of an expired lease is also accepted until the
+ * message is delivered again, unless the queue's key-mode is ordered. If a DELETE has
+ * the flag API_ACCEPTS_OLD_HANDLE, the handle of any earlier delivery is accepted too,
+ * with two exceptions:
+ *
+ * 1. Another consumer has the message, and other messages with the same message key
+ *    wait for it. A delete would let the next of them be delivered while that consumer
+ *    is still working.
+ * 2. The message has been dead-lettered, redriven, moved or replayed since the handle
+ *    was issued. Each of these invalidates all earlier handles.
+ *
+ * FAILURE_GONE means that the message no longer exists, so a protocol may report it as
+ * a successful delete. Every other rejected handle gets FAILURE_NO_LEASE.
+ *
+ * A message that is paged out still exists. Before a request has any effect, it therefore
+ * searches the segments for the messages that are not resident (locate()). */
+#include "broker/api/api.h"
+
+#include "broker/admin/admin.h"
+#include "broker/delivery/delay.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/internal.h"
+#include "broker/delivery/lease.h"
+#include "broker/delivery/settle.h"
+#include "queue/message/message_history.h"
+#include "queue/message/waiting.h"
+
+/* Returns true if m is the message for which q issued the receipt handle. The caller
+ * has found m, which may be NULL, under the handle's id in a queue other than q. */
+static bool
+is_moved_message(const struct message *m,
+                 const struct queue *q,
+                 const struct api_receipt_handle *handle)
+{
+    if (m == NULL || m->fields.envelope_size == 0)
+        return m != NULL;
+    /* A topic's message has the same id in all subscriptions, so m may be another
+     * subscription's copy. Treat m as the handle's message only if both of these are
+     * true:
+     * - Its lease number is above the handle's, because every move increments that
+     *   number.
+     * - It came from q, or it may have been redriven. A redriven copy does not record
+     *   which subscription it came from. */
+    return m->delivery.lease > handle->lease &&
+           (m->delivery.source_queue == q->number || msg_history_may_be_redriven(m));
+}
+
+/* Returns true if the handle's message has moved from q to another queue and is
+ * resident there. Clients often repeat a delete, so the usual case avoids searching all
+ * queues: a message cannot have moved if it is newer than every message that has moved
+ * out of q. */
+static bool
+is_in_other_queue(const struct broker *b,
+                  const struct queue *q,
+                  const struct api_receipt_handle *handle)
+{
+    const struct state *s = b->state;
+    if (!queue_may_have_moved(s, q, &handle->id))
+        return false;
+    work_charge(b, WORK_VISIT_STEPS * s->queue_count);
+    LIST_FOREACH (node, &s->queues) /* bound: LIMIT_QUEUES */
+        if (is_moved_message(
+                queue_message(CONTAINER_OF(node, struct queue, in_state), &handle->id),
+                q, handle))
+            return true;
+    return false;
+}
+
+/* Returns true if the receipt handle is from an earlier delivery of m, and that
+ * delivery happened after m entered its current queue or was last redriven.
+ *
+ * Each delivery increments the lease number of m, and a handle contains that number. If
+ * m did not come from a topic and was never moved or redriven, the function accepts
+ * every number below the current one. Otherwise, if m has had N deliveries since it
+ * arrived or was redriven, only the last N numbers qualify. A lease renewal through the
+ * SMQ API, or a lease that never reached its client, also increments the number. The
+ * function may therefore reject a valid handle, but it never accepts an invalid one. */
+static bool
+is_earlier_handle(const struct message *m, const struct api_receipt_handle *handle)
+{
+    bool has_stayed = m->delivery.source_queue == 0 && m->delivery.renewed_secs == 0 &&
+                      m->fields.envelope_size == 0 && !msg_history_may_be_redriven(m);
+    return handle->lease > 0 && handle->lease < m->delivery.lease &&
+           (has_stayed ||
+            m->delivery.lease - handle->lease < message_own_deliveries(m));
+}
+
+/* Returns true if m is in flight and prevents the delivery of other messages with the
+ * same message key. */
+static bool
+blocks_its_key(const struct message *m, uint64_t now_ms)
+{
+    uint64_t mode = m->queue->settings[SETTING_KEY_MODE];
+    bool is_in_flight = m->state == MESSAGE_UNACKED ||
+                        (m->state == MESSAGE_LEASED && m->until_ms > now_ms);
+    return is_in_flight && m->fields.key_size > 0 &&
+           (mode == KEY_MODE_ORDERED || mode == KEY_MODE_LIMIT);
+}
+
+/* Returns true if the receipt handle entitles this request to delete m or to change its
+ * lease. m must not be a dead letter. */
+static bool
+accepts_handle(const struct message *m,
+               const struct api_request *request,
+               const struct api_receipt_handle *handle,
+               uint64_t now_ms)
+{
+    bool is_latest = m->state != MESSAGE_UNACKED && handle->lease > 0 &&
+                     handle->lease == m->delivery.lease;
+    if (request->operation == API_DELETE &&
+        (request->flags & API_ACCEPTS_OLD_HANDLE) != 0)
+        return is_latest ||
+               (is_earlier_handle(m, handle) && !blocks_its_key(m, now_ms));
+    if (!is_latest)
+        return false;
+    if (m->state == MESSAGE_LEASED && m->until_ms > now_ms)
+        return true;
+    /* The position of a paged-out message among those with its key is known only after a page-in. */
+    if (request->operation == API_EXTEND && m->state == MESSAGE_WAITING &&
+        scan_is_resident(m) && !waiting_may_be_unacked(m))
+        return false;
+    return (request->flags & API_ACCEPTS_OVERDUE) != 0 &&
+           m->queue->settings[SETTING_KEY_MODE] != KEY_MODE_ORDERED;
+}
+
+/* Returns true if the request must treat m as gone because it has expired.
+ *
+ * A DELETE with API_ACCEPTS_OVERDUE is the exception. That request must really remove the
+ * message, which would otherwise be delivered again if the retention were raised before
+ * the expiry scan removes it. */
+static bool
+counts_as_gone(const struct broker *b,
+               const struct message *m,
+               const struct api_request *request)
+{
+    bool is_late_delete =
+        request->operation == API_DELETE && (request->flags & API_ACCEPTS_OVERDUE) != 0;
+    return !is_late_delete && message_is_expired(m, b->clock.time_ms);
+}
+
+/* The state of locate(), which searches the disk for the messages that a request's
+ * receipt handles refer to. */
+struct located {
+    const struct broker *b;
+    const struct queue *queue;
+    const struct api_request *request;
+    /* For each receipt handle, true if its message exists but was not paged in. */
+    bool is_on_disk[API_ENTRIES];
+};
+
+/* Pages a message in if one of the handles may be accepted for it. */
+static enum scan_action
+locate_cb(void *ctx, struct message *m)
+{
+    struct located *located = ctx;
+    const struct api_request *request = located->request;
+    enum scan_action action = SCAN_CONTINUE;
+    for (unsigned i = 0; i < request->entries; i++) {
+        const struct api_receipt_handle *handle = &request->handles[i];
+        if (uuid_compare(&handle->id, &m->id) != 0)
+            continue;
+        if (m->queue != located->queue)
+            located->is_on_disk[i] |= is_moved_message(m, located->queue, handle);
+        else if (m->state == MESSAGE_WAITING &&
+                 !counts_as_gone(located->b, m, request) &&
+                 accepts_handle(m, request, handle, located->b->clock.time_ms))
+            action = SCAN_PAGE_IN;
+        else
+            located->is_on_disk[i] |= !counts_as_gone(located->b, m, request);
+    }
+    return action;
+}
+
+_Static_assert(API_ENTRIES <= SCAN_IDS_MAX, "one scan must cover a whole request");
+
+/* Searches the segments for the handles' messages that are not resident in the request's
+ * queue. Has the errors of scan_ids(). */
+static enum status
+locate(struct broker *b, struct located *located)
+{
+    const struct queue *q = located->queue;
+    if (b->state->backlog_segments == 0)
+        return ST_OK;
+    struct scan_ids ids = {.class = SCAN_FOR_HANDLES,
+                           .queue = q,
+                           .requester = q,
+                           .need = located->request->operation == API_DELETE
+                                       ? MEMORY_DELETE
+                                       : MEMORY_STORE};
+    for (unsigned i = 0; i < located->request->entries; i++) {
+        const struct uuid *id = &located->request->handles[i].id;
+        if (queue_message(q, id) != NULL)
+            continue;
+        ids.ids[ids.count++] = *id;
+        if (queue_may_have_moved(b->state, q, id))
+            ids.queue = NULL;
+    }
+    return ids.count == 0 ? ST_OK : scan_ids(b, &ids, locate_cb, located);
+}
+
+/* Looks up the message of the request's handle i. Returns 0 and sets ret_message, or
+ * returns FAILURE_GONE or FAILURE_NO_LEASE. */
+static unsigned
+find(const struct located *located, unsigned i, struct message **ret_message)
+{
+    const struct broker *b = located->b;
+    const struct queue *q = located->queue;
+    const struct api_request *request = located->request;
+    const struct api_receipt_handle *handle = &request->handles[i];
+    struct message *m = queue_message(q, &handle->id);
+    if (m == NULL)
+        return located->is_on_disk[i] || is_in_other_queue(b, q, handle)
+                   ? FAILURE_NO_LEASE
+                   : FAILURE_GONE;
+    if (counts_as_gone(b, m, request))
+        return FAILURE_GONE;
+    if (m->state == MESSAGE_DEAD ||
+        !accepts_handle(m, request, handle, b->clock.time_ms))
+        return FAILURE_NO_LEASE;
+    *ret_message = m;
+    return 0;
+}
+
+static uint64_t
+extend(struct broker *b, struct message *m, struct api_request *request, unsigned i)
+{
+    uint32_t secs = request->handle_secs[i];
+    bool is_renewed = secs > 0 && (request->flags & API_RENEWS) != 0;
+    request->results[i].until_ms = b->clock.time_ms + (uint64_t)1000 * secs;
+    request->results[i].lease = m->delivery.lease;
+    if (secs > 0) {
+        uint64_t batch = lease_extend(b, m, secs, is_renewed, api_credential(request));
+        /* Record which consumer has the lease. That is still unknown if an earlier
+         * leader granted the lease. */
+        m->poller = poller_note_request(b, leader_queue_of(m->queue), request->key,
+                                        &request->identity);
+        request->results[i].lease = m->delivery.lease;
+        return batch;
+    }
+    return m->state == MESSAGE_LEASED
+               ? requeue_released(b, m, RETURN_RELEASED, b->clock.time_ms)
+               : batch_required_for_read(b);
+}
+
+/* Deletes m and returns the batch that the reply waits for. If a connected consumer has
+ * m, that consumer is notified as it is after an administrator's delete. */
+static uint64_t
+finish(struct broker *b, struct leader_queue *lq, struct message *m)
+{
+    if (m->state == MESSAGE_UNACKED) {
+        lq->queue->totals.acked++;
+        uint64_t batch = admin_revoke(b, lq, m, REMOVED_ACKED);
+        return batch == BATCH_NONE ? batch_barrier(b) : batch;
+    }
+    delay_message_leaves(lq, m);
+    return settle_message(b, lq, m, true);
+}
+
+void
+api_settle(struct broker *b, struct leader_queue *lq, struct api_request *request)
+{
+    uint64_t required_batch = BATCH_NONE;
+    struct located located = {.b = b, .queue = lq->queue, .request = request};
+    enum status status = locate(b, &located);
+    if (status != ST_OK) {
+        park_or_refuse_api(b, lq, request, status);
+        return;
+    }
+    for (unsigned i = 0; i < request->entries; i++) {
+        struct message *m = NULL;
+        uint64_t batch;
+        unsigned code = find(&located, i, &m);
+        request->results[i].code = (uint16_t)code;
+        if (code != 0)
+            /* Wait for a new commit, so that a deposed leader cannot report a stale
+             * error. */
+            batch = batch_barrier(b);
+        else if (request->operation == API_EXTEND)
+            batch = extend(b, m, request, i);
+        else
+            batch = finish(b, lq, m);
+        required_batch = batch > required_batch ? batch : required_batch;
+    }
+    api_reply(b, request, required_batch);
+    dispatch(b, lq);
+}
+
+void
+api_release_leases(struct broker *b, struct api_request *request)
+{
+    const struct queue *q =
+        state_queue_by_name(b->state, slice_of(request->queue, request->queue_size));
+    for (unsigned i = 0; q != NULL && i < request->entries; i++) {
+        struct message *m = queue_message(q, &request->handles[i].id);
+        if (m != NULL && m->state == MESSAGE_LEASED &&
+            m->delivery.lease == request->handles[i].lease)
+            (void)requeue_in_place(b, m); /* This also schedules a dispatch. */
+    }
+    rpc_free(&request->rpc);
+}

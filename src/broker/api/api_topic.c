@@ -1,0 +1,122 @@
+/* Handles API requests that create, change, describe, delete and list topics. A topic that is
+ * created here has no credentials, like a queue that api_queue.c creates. */
+#include "broker/api/api.h"
+
+#include "base/mem.h"
+#include "base/topic_name.h"
+#include "broker/tenant/access.h"
+#include "broker/internal.h"
+#include "broker/admin/metadata.h"
+#include "broker/topic/topics.h"
+
+#include <string.h>
+
+static unsigned
+create_new(struct broker *b, struct api_request *request)
+{
+    struct queue_spec spec = {.name = slice_of(request->queue, request->queue_size),
+                              .tier = TIER_STANDARD};
+    struct bytes map = {0};
+    memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
+    for (unsigned i = 0; i < request->setting_count; i++) {
+        const struct api_setting *setting = &request->settings[i];
+        const struct setting_info *info = setting_info(setting->id);
+        if (setting->value < info->min || setting->value > info->max)
+            return FAILURE_SETTING;
+        spec.settings[setting->id] = setting->value;
+    }
+    unsigned code = broker_metadata_prepare(
+        b, NULL, slice_of(request->changes.data, request->changes.size), &map);
+    if (code == 0) {
+        batch_pin(b);
+        code = broker_create_topic(b, &spec);
+        if (code == 0)
+            (void)broker_metadata_store(b, state_topic_by_name(b->state, spec.name),
+                                        slice_of(map.data, map.size));
+        batch_unpin(b);
+    }
+    bytes_fini(&map);
+    request->is_new = code == 0;
+    return code;
+}
+
+static unsigned
+describe(const struct broker *b, const struct queue *topic, struct api_request *request)
+{
+    struct api_queue *info = mem_try_calloc(1, sizeof *info);
+    if (info == NULL)
+        return FAILURE_NO_MEMORY;
+    memcpy(info->settings, topic->settings, sizeof info->settings);
+    info->created_ms = topic->created_ms;
+    info->changed_ms = topic->changed_ms;
+    info->subscriptions = topic->topic->subscription_count;
+    info->archive_since_ms = topic_replayable_since_ms(topic, b->clock.time_ms);
+    request->info = info;
+    if (topic->metadata != NULL)
+        request->metadata = blob_get(topic->metadata);
+    return 0;
+}
+
+bool
+api_topic_has_archive_policy(const struct queue *topic)
+{
+    return metadata_attribute(metadata_slice(topic->metadata), METADATA_ARCHIVE_POLICY)
+               .size > 0;
+}
+
+const struct queue *
+api_topic_from(const struct broker *b, struct slice name, bool strictly)
+{
+    char stored[STORED_NAME_BYTES + 1];
+    struct slice from = name_of_topic(name, stored);
+    const struct queue *q =
+        from.size == 0 ? NULL : state_queue_from(b->state, from, strictly);
+    return q != NULL && q->topic != NULL ? q : NULL;
+}
+
+/* Stores one page of topic names in the request. The stored names of all topics have the
+ * same prefix, so the topics are adjacent in the index of names. */
+static void
+list(const struct broker *b, struct api_request *request)
+{
+    uint32_t left = API_TOPIC_PAGE;
+    const struct queue *q =
+        api_topic_from(b, slice_of(request->after, request->after_size), true);
+    for (; q != NULL && q->topic != NULL; q = state_queue_next(q)) {
+        work_charge(b, WORK_VISIT_STEPS);
+        if (name_is_reserved(slice_from_text(q->name)) ||
+            (request->viewer != NULL &&
+             !access_allows(b->state, request->viewer, q->name, ACCESS_ANY)))
+            continue;
+        request->has_more = left == 0;
+        if (left-- == 0)
+            break;
+        bytes_put_block(&request->names, name_plain(slice_from_text(q->name)));
+    }
+}
+
+void
+api_topic(struct broker *b, const struct queue *topic, struct api_request *request)
+{
+    uint64_t batch = batch_required_for_read(b);
+    unsigned code = 0;
+    if (request->operation == API_TOPIC_LIST) {
+        list(b, request);
+    } else if (request->operation == API_TOPIC_CREATE) {
+        code =
+            topic != NULL ? api_queue_compare(topic, request) : create_new(b, request);
+        batch = batch_required_for_read(b);
+    } else if (topic == NULL) {
+        code = FAILURE_NO_TOPIC;
+    } else if (request->operation == API_TOPIC_GET) {
+        code = describe(b, topic, request);
+    } else if (request->operation == API_TOPIC_SET) {
+        code = api_queue_change(b, topic, request, &batch);
+    } else if (api_topic_has_archive_policy(topic)) {
+        code = FAILURE_SETTING;
+    } else {
+        struct slice name = slice_of(request->queue, request->queue_size);
+        code = api_code_of(broker_delete_queue(b, name, &batch));
+    }
+    api_finish(b, request, code, batch);
+}

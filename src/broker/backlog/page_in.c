@@ -1,0 +1,761 @@
+/* Pages messages in shortly before the queue's consumers need them.
+ *
+ * Each step has three phases:
+ *
+ * 1. Planning walks the resident messages and the segments in delivery order. A segment
+ *    is needed if the messages that sort before its front (its first remaining message)
+ *    do not fill the read-ahead window. A needed segment gets a fetch, which consists
+ *    of a reader and the number of bytes to page in.
+ * 2. Each fetch whose data has arrived writes one PAGE_IN record, and the others start
+ *    their reads. Several fetches run at once, which merges overlapping segments.
+ * 3. The new messages are delivered. If nothing more is being read, short polls and AMQP
+ *    drains that waited for the page-in are completed.
+ *
+ * A step runs when a read completes, when the consumers have taken a part of the
+ * read-ahead window, when a consumer starts to wait, and twice a second for delayed
+ * messages. */
+#include "broker/backlog/pager.h"
+
+#include "base/mem.h"
+#include "broker/api/api.h"
+#include "broker/backlog/backlog_reader.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/internal.h"
+#include "broker/backlog/resident_walk.h"
+
+#define FETCHES_MAX     16
+#define CHUNK_BYTES     (1u << 20)
+/* If a fetch reads chunks of at least LINGER_BYTES, it keeps the data that it did not
+ * page in for LINGER_MS, because that data is likely to be needed soon. */
+#define LINGER_BYTES    (256u << 10)
+#define LINGER_MS       100
+/* A segment of delayed messages is read when its first remaining message is due within
+ * LEAD_MS. All messages that are due within TAKE_MS are then paged in, so that the next
+ * read is not needed at once. */
+#define LEAD_MS         1000
+#define TAKE_MS         3000
+#define CHECK_EVERY_MS  500
+#define BLOCKED_MS      50
+/* When lack of memory stops the search on disk for unblocked message keys, the operator
+ * sees the problem "look-ahead" for this long. */
+#define REPORT_MS       30000
+/* Limits on the work in one step. */
+#define STEP_KEYS_MAX   64
+#define STEP_VISITS_MAX (1u << 15)
+/* merge_share_bytes() counts overlapping segments up to this number. If it reaches the
+ * number, it assumes that all segments of the queue overlap. */
+#define OVERLAPS_MAX    32
+
+struct fetch {
+    struct backlog_reader reader; /* Its segment is 0 if the fetch is free. */
+    uint64_t quota_bytes;         /* The amount that remains to be paged in. */
+    uint64_t used_ms;             /* When the fetch last paged messages in. */
+};
+
+/* The page-in state of a queue that has consumers and segments. */
+struct page_in {
+    struct fetch fetches[FETCHES_MAX];
+    /* The key stream (the segments of one message key) at which planning continues, if
+     * is_in_keys is set. */
+    struct backlog_stream next_key;
+    bool is_in_keys;
+    /* How many more times planning must reach the end of the key streams. The value is
+     * 2 if a new pass over them was requested in the middle of the current pass. */
+    unsigned key_passes;
+    /* A read allowance that keeps a busy message key from starving the other keys. The
+     * allowance grows by half of the delivered bytes. It is spent on keys that have no
+     * resident message, and on the segments that all keys of a `fair` queue share. */
+    int64_t share_bytes;
+    /* totals.delivered when share_bytes was last increased. */
+    uint64_t delivered;
+    uint64_t progress_ms; /* When the last message was paged in, or reading began. */
+    /* The time of the last page_in_step() if a consumer was still waiting for a read
+     * afterwards, and otherwise 0. */
+    uint64_t starved_ms;
+    bool is_stepping;
+    /* Tells waiting requests to expect no more messages, because no read is in progress
+     * or the reads have stalled. Set only while deliver() runs. */
+    bool is_finished;
+    /* The result of pager_is_starved() when page-ins were last planned. */
+    bool was_starved;
+};
+
+struct step {
+    struct broker *b;
+    struct leader_queue *lq;
+    struct queue *q;
+    struct page_in *in;
+    uint64_t now_ms;
+    struct window window;
+    bool is_starved;
+    bool has_progress;
+    /* The messages that planning has visited. They are charged last, because planning must not use
+     * up the turn of the fetches. */
+    uint64_t visits;
+};
+
+/* --- Planning --- */
+
+static bool
+is_due(const struct backlog_segment *g, uint64_t at_ms)
+{
+    return g->stream.kind == BACKLOG_ORDERED || g->front.ready_ms <= at_ms;
+}
+
+/* Returns the fetch for this segment, or a free fetch if `segment` is 0, or NULL. */
+static struct fetch *
+find_fetch(struct page_in *in, uint64_t segment)
+{
+    for (unsigned i = 0; i < FETCHES_MAX; i++)
+        if (in->fetches[i].reader.segment == segment)
+            return &in->fetches[i];
+    return NULL;
+}
+
+static bool
+is_fetching(struct page_in *in, const struct backlog_segment *g)
+{
+    const struct fetch *fetch = find_fetch(in, g->id);
+    return fetch != NULL && fetch->quota_bytes > 0;
+}
+
+static void
+end_fetch(struct broker *b, struct leader_queue *lq, struct fetch *fetch)
+{
+    backlog_reader_release(b, &fetch->reader);
+    *fetch = (struct fetch){.quota_bytes = 0};
+    backlog_reader_init(&fetch->reader, READ_PAGE_IN, &lq->timers[TIMER_PAGE_IN]);
+}
+
+/* Returns a free entry of page_in.fetches. If there is none, frees an entry that has
+ * finished paging in and only caches data. Returns NULL if all entries are busy. */
+static struct fetch *
+free_fetch(struct step *s)
+{
+    struct fetch *fetch = find_fetch(s->in, 0);
+    for (unsigned i = 0; fetch == NULL && i < FETCHES_MAX; i++) {
+        if (s->in->fetches[i].quota_bytes > 0)
+            continue;
+        fetch = &s->in->fetches[i];
+        end_fetch(s->b, s->lq, fetch);
+    }
+    return fetch;
+}
+
+/* Requests that quota_bytes are paged in from g, in reads of about chunk_bytes. */
+static void
+request(struct step *s,
+        const struct backlog_segment *g,
+        uint64_t quota_bytes,
+        uint64_t chunk_bytes)
+{
+    struct fetch *fetch = find_fetch(s->in, g->id);
+    if (fetch == NULL && (fetch = free_fetch(s)) == NULL)
+        return;
+    fetch->quota_bytes = max_u64(fetch->quota_bytes, quota_bytes);
+    /* Read two average messages more, to include the message after the last needed
+     * one. */
+    chunk_bytes += 2 * (uint64_t)g->left.stored_bytes / g->left.messages;
+    backlog_reader_seek(s->b, &fetch->reader, g, g->front.offset,
+                        (uint32_t)min_u64(chunk_bytes, CHUNK_BYTES));
+}
+
+/* Returns true if `next` is in the same stream as g, and its first remaining message
+ * sorts before the last message of g. */
+static bool
+overlaps(const struct backlog_segment *g, const struct backlog_segment *next)
+{
+    if (next == NULL || !backlog_is_same_stream(&g->stream, &next->stream))
+        return false;
+    if (g->stream.kind == BACKLOG_WAITING && next->front.ready_ms != g->last_ready_ms)
+        return next->front.ready_ms < g->last_ready_ms;
+    return next->front.order < g->last_order;
+}
+
+/* Returns how many bytes one fetch may page in from g, or UINT64_MAX for no limit. If
+ * segments overlap in the delivery order, the messages from one segment cannot be
+ * delivered until the earlier messages of the others are paged in. Such segments
+ * therefore share one memory limit. */
+static uint64_t
+merge_share_bytes(const struct step *s, const struct backlog_segment *g)
+{
+    uint64_t count = 1;
+    for (const struct backlog_segment *next = backlog_next_in_order(g);
+         overlaps(g, next) && count < OVERLAPS_MAX; next = backlog_next_in_order(next))
+        count++;
+    if (count == 1)
+        return UINT64_MAX;
+    if (count == OVERLAPS_MAX)
+        count = s->q->segments.count;
+    return max_u64(16 * (uint64_t)s->b->pager.limits.append_bytes / count, 1);
+}
+
+/* Advances the walk past the waiting messages that sort before g, and returns their size.
+ * Stops at max_bytes. */
+static uint64_t
+measure_before(struct step *s,
+               struct resident_walk *walk,
+               const struct backlog_segment *g,
+               uint64_t max_bytes)
+{
+    uint64_t bytes = 0;
+    for (unsigned visits = 0; bytes < max_bytes; visits++) {
+        const struct message *m = resident_walk_message(walk);
+        if (visits == STEP_VISITS_MAX)
+            return max_bytes;
+        if (m == NULL)
+            break;
+        s->visits++;
+        bool is_behind = backlog_precedes(g, m);
+        /* A walk in id order must not stop at a redriven message, which can have a low
+         * id although it is delivered after the segment's first message. */
+        if (is_behind &&
+            (walk->index != WALK_IDS || uuid_compare(&m->id, &g->front.id) > 0))
+            break;
+        if (!is_behind && m->state == MESSAGE_WAITING)
+            bytes += message_cost_bytes(m);
+        walk->node = tree_next(walk->node);
+    }
+    return bytes;
+}
+
+/* Requests page-ins from g and the following segments of its stream until the
+ * read-ahead window is full. Returns the number of bytes requested from segments whose
+ * first remaining message is already due.
+ *
+ * `bytes` is the size of the messages that are known to be delivered before those of g.
+ * `walk` is at the first resident message that `bytes` does not include. */
+static uint64_t
+plan_stream(struct step *s,
+            const struct backlog_segment *g,
+            struct resident_walk walk,
+            uint64_t bytes,
+            struct window window)
+{
+    const struct backlog_stream *stream = &g->stream;
+    uint64_t due_bytes = 0;
+    for (unsigned i = 0; i < FETCHES_MAX; i++, g = backlog_next_in_order(g)) {
+        uint64_t mark = i == 0 ? window.low_bytes : window.high_bytes;
+        if (g == NULL || !backlog_is_same_stream(&g->stream, stream) ||
+            !is_due(g, s->now_ms + LEAD_MS))
+            break;
+        bytes += measure_before(s, &walk, g, excess_u64(mark, bytes));
+        if (bytes >= mark)
+            break;
+        uint64_t share_bytes = merge_share_bytes(s, g);
+        uint64_t quota_bytes = min_u64(window.high_bytes - bytes, share_bytes);
+        bool reads_ahead =
+            share_bytes == UINT64_MAX && window.low_bytes >= LINGER_BYTES;
+        request(s, g, quota_bytes, reads_ahead ? window.high_bytes : quota_bytes);
+        if (g->leader.is_unreadable)
+            break;
+        uint64_t expected_bytes = min_u64(quota_bytes, g->left.memory_bytes);
+        bytes += expected_bytes;
+        due_bytes += is_due(g, s->now_ms) ? expected_bytes : 0;
+    }
+    return due_bytes;
+}
+
+/* Adapts and returns the read-ahead window that is stored for the segment g. Call it
+ * before each new fetch from g. The window doubles if fetches follow each other
+ * quickly, and halves after a long pause. */
+static struct window
+adapt_window(const struct step *s, struct backlog_segment *g)
+{
+    uint64_t pause_ms = s->now_ms - g->leader.used_ms;
+    uint64_t bytes = pager_window_of(s->b, s->q, g->leader.window_bytes).low_bytes;
+    if (g->leader.window_bytes > 0 && pause_ms < 25)
+        bytes *= 2;
+    else if (pause_ms > 100)
+        bytes /= 2;
+    struct window window = pager_window_of(s->b, s->q, bytes);
+    g->leader.window_bytes = (uint32_t)window.low_bytes;
+    return window;
+}
+
+/* Returns the size of a full reply if a receive request waits for a page-in, and otherwise 0. */
+static uint64_t
+reply_bytes(const struct step *s)
+{
+    return list_is_empty(&s->lq->pager.polls)
+               ? 0
+               : min_u64(API_ENTRIES * pager_average_bytes(s->q), LIMIT_RECEIVE_BYTES);
+}
+
+/* Returns true if the resident messages can be useless to a waiting consumer, because their
+ * message keys are blocked or the consumer is selective. Further page-in must then be limited. */
+static bool
+is_look_ahead(const struct step *s)
+{
+    return keys_are_active(s->q) ||
+           (selective_is_starved(s->lq) && list_is_empty(&s->lq->pager.polls) &&
+            waiting_ready(s->q, s->now_ms) != NULL);
+}
+
+/* Requests a page-in even though many resident messages would be delivered before the
+ * messages that it reads. This is called look-ahead, and its purpose is to find
+ * messages with other message keys or for a selective consumer. It reads the first due
+ * segment among those that all message keys share. It does so only if a waiting
+ * consumer cannot receive any resident message, or if the key-mode is `fair` and
+ * share_bytes allows a read. */
+static void
+plan_look_ahead(struct step *s)
+{
+    struct backlog_segment *g = backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
+    bool has_share = s->q->settings[SETTING_KEY_MODE] == KEY_MODE_FAIR &&
+                     keys_are_active(s->q) && s->in->share_bytes > 0 &&
+                     s->in->share_bytes >= (int64_t)s->window.low_bytes / 4;
+    if (g == NULL || is_fetching(s->in, g) || !(s->is_starved || has_share))
+        return;
+    struct window window = s->window;
+    if (is_look_ahead(s) && !pager_may_look_ahead(s->b, s->q)) {
+        if (s->is_starved && g->front.ready_ms <= s->now_ms)
+            s->lq->pager.look_ahead_until_ms = s->now_ms + REPORT_MS;
+        return;
+    }
+    s->lq->pager.look_ahead_until_ms = 0;
+    if (!s->is_starved) {
+        window.low_bytes = window.high_bytes = (uint64_t)s->in->share_bytes;
+        s->in->share_bytes = 0;
+    } else if (is_look_ahead(s)) {
+        window = adapt_window(s, g);
+    }
+    window.high_bytes = max_u64(window.high_bytes, reply_bytes(s));
+    (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, window);
+}
+
+/* Requests the due messages of the delay segments, even if the read-ahead window is full of
+ * messages with blocked keys. The limit on look-ahead does not apply, because those keys may be
+ * waiting for the very messages that are read. */
+static void
+plan_due_delays(struct step *s)
+{
+    struct backlog_segment *g = backlog_first_due_delay(s->q, s->now_ms);
+    if (g == NULL || is_fetching(s->in, g) ||
+        (!s->is_starved && s->in->share_bytes <= 0))
+        return;
+    struct window window = adapt_window(s, g);
+    window.high_bytes = max_u64(window.high_bytes, reply_bytes(s));
+    uint64_t bytes = plan_stream(s, g, resident_walk_waiting(NULL), 0, window);
+    if (!s->is_starved)
+        s->in->share_bytes -= (int64_t)bytes;
+}
+
+/* Requests the needed segments of each shared stream, which is a sequence of segments
+ * that is not specific to one message key. Ready messages of more urgent priorities
+ * count towards a stream's read-ahead window, because they are delivered first. */
+static void
+plan_shared(struct step *s)
+{
+    const struct backlog_stream first = {.kind = BACKLOG_WAITING};
+    const struct backlog_segment *g = backlog_from_stream(s->q, &first, false);
+    const struct message *m = waiting_due(s->q, NULL, s->now_ms);
+    uint64_t bytes = 0;
+    for (; g != NULL && g->stream.kind != BACKLOG_DEAD && g->stream.key_size == 0;
+         g = backlog_from_stream(s->q, &g->stream, true)) {
+        for (; m != NULL && m->fields.priority < g->stream.priority &&
+               bytes < s->window.low_bytes;
+             m = waiting_due(s->q, m, s->now_ms), s->visits++)
+            bytes += message_cost_bytes(m);
+        struct resident_walk walk =
+            g->stream.kind == BACKLOG_ORDERED
+                ? (struct resident_walk){WALK_IDS, tree_first(&s->q->messages)}
+                : resident_walk_waiting(waiting_first_of(s->q, g->stream.priority));
+        if (g->stream.kind == BACKLOG_ORDERED)
+            bytes = 0; /* This walk covers all priorities. */
+        bytes += plan_stream(s, g, walk, bytes, s->window);
+    }
+}
+
+/* Returns true if the next deliverable message has this message key. A receive request can then
+ * get several messages with that key. */
+static bool
+is_next_key(const struct step *s, struct slice key)
+{
+    const struct message *next = waiting_ready(s->q, s->now_ms);
+    return next != NULL && slice_equal(message_key(next), key);
+}
+
+/* Reduces the read-ahead window of a slowly consumed key so that the windows of all keys fit into
+ * memory. Otherwise most of each window would be paged out again after one delivery. */
+static struct window
+share_window(const struct step *s, struct window window)
+{
+    uint64_t bytes = s->b->pager.limits.look_ahead_bytes / 8 / s->q->segments.count + 1;
+    bool is_slow = window.low_bytes == pager_window_of(s->b, s->q, 0).low_bytes;
+    return is_slow && bytes < window.low_bytes ? (struct window){bytes, bytes} : window;
+}
+
+/* Reads beyond a key's read-ahead window for a selective consumer of a `fair` queue, which may take
+ * any message of the key. Returns false if that is not needed or not allowed. */
+static bool
+plan_key_search(struct step *s, struct backlog_segment *g)
+{
+    if (s->q->settings[SETTING_KEY_MODE] != KEY_MODE_FAIR ||
+        !selective_is_starved(s->lq) || !is_due(g, s->now_ms))
+        return false;
+    if (!pager_may_look_ahead(s->b, s->q)) {
+        s->lq->pager.look_ahead_until_ms = s->now_ms + REPORT_MS;
+        return false;
+    }
+    (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, adapt_window(s, g));
+    return true;
+}
+
+/* Plans the key stream whose first segment is g. Each key has its own read-ahead
+ * window. */
+static void
+plan_key(struct step *s, struct backlog_segment *g)
+{
+    struct slice key = backlog_stream_key(&g->stream);
+    if (!is_due(g, s->now_ms + LEAD_MS) || is_fetching(s->in, g) ||
+        plan_key_search(s, g))
+        return;
+    const struct tree *members = keys_members(s->q, key, g->stream.priority);
+    struct resident_walk walk = {WALK_KEY,
+                                 members == NULL ? NULL : tree_first(members)};
+    struct window window = pager_window_of(s->b, s->q, g->leader.window_bytes);
+    uint64_t min_bytes = is_next_key(s, key) ? reply_bytes(s) : 0;
+    uint64_t low_bytes = max_u64(window.low_bytes, min_bytes);
+    uint64_t bytes = measure_before(s, &walk, g, low_bytes);
+    if (bytes >= low_bytes)
+        return;
+    bool is_needed_now = s->is_starved && bytes == 0;
+    bool uses_share = !s->is_starved && !keys_is_resident(s->q, key);
+    if ((!is_needed_now && !pager_may_look_ahead(s->b, s->q)) ||
+        (uses_share && s->in->share_bytes <= 0))
+        return;
+    bool is_ample = pager_is_below(s->b, s->q, LOOK_AHEAD_AMPLE);
+    if (!is_ample &&
+        (bytes > min_bytes || keys_is_blocked(s->q, key, g->front.order, s->now_ms)))
+        return;
+    window = adapt_window(s, g);
+    if (!is_ample)
+        window = share_window(s, window);
+    if (uses_share)
+        s->in->share_bytes -= (int64_t)window.high_bytes;
+    window.low_bytes = max_u64(window.low_bytes, min_bytes);
+    window.high_bytes = max_u64(window.high_bytes, window.low_bytes);
+    (void)plan_stream(s, g, walk, bytes, window);
+}
+
+/* Plans the next key streams. A queue can have very many, so a pass over all of them may
+ * take several steps. */
+static void
+plan_keys(struct step *s)
+{
+    struct page_in *in = s->in;
+    /* No shared stream sorts after this value, so a search from it finds the key
+     * streams. */
+    const struct backlog_stream shared = {
+        .kind = keys_keep_order(s->q) ? BACKLOG_ORDERED : BACKLOG_WAITING,
+        .priority = UINT8_MAX};
+    struct backlog_segment *g =
+        backlog_from_stream(s->q, in->is_in_keys ? &in->next_key : &shared, false);
+    for (unsigned i = 0; g != NULL && g->stream.kind != BACKLOG_DEAD; i++) {
+        if (i == STEP_KEYS_MAX || free_fetch(s) == NULL ||
+            (i > 0 && !work_may_continue(s->b))) {
+            in->next_key = g->stream;
+            in->is_in_keys = true;
+            return;
+        }
+        plan_key(s, g);
+        g = backlog_from_stream(s->q, &g->stream, true);
+    }
+    in->is_in_keys = false;
+    in->key_passes -= in->key_passes > 0;
+}
+
+/* Requests that every key stream is planned once more. */
+static void
+restart_keys(struct page_in *in)
+{
+    in->key_passes = in->is_in_keys ? 2 : 1;
+}
+
+static void
+plan(struct step *s)
+{
+    struct page_in *in = s->in;
+    uint64_t delivered = s->q->totals.delivered;
+    in->share_bytes +=
+        (int64_t)min_u64((delivered - in->delivered) * pager_average_bytes(s->q) / 2,
+                         s->window.low_bytes);
+    if (in->share_bytes > (int64_t)s->window.low_bytes)
+        in->share_bytes = (int64_t)s->window.low_bytes;
+    in->delivered = delivered;
+    if (s->is_starved && keys_are_active(s->q))
+        page_out_make_room(s->b, s->lq);
+    plan_look_ahead(s);
+    plan_shared(s);
+    plan_due_delays(s);
+    if (keys_are_active(s->q))
+        plan_keys(s);
+    else
+        in->key_passes = 0;
+}
+
+/* --- Fetching --- */
+
+/* The limits of one PAGE_IN record. Its last message may exceed wanted_bytes, but not allowed_bytes. */
+struct page_in_limits {
+    uint64_t wanted_bytes;
+    uint64_t allowed_bytes;
+};
+
+/* Returns the limits for the fetch's next record. Both are 0 if it must wait for memory. */
+static struct page_in_limits
+limits_of(const struct step *s,
+          const struct fetch *fetch,
+          const struct backlog_segment *g)
+{
+    uint64_t min_bytes =
+        max_u64(g->leader.refused_bytes, message_max_cost_bytes(0, true));
+    uint64_t allowed_bytes =
+        pager_available(s->b, g, s->is_starved ? MEMORY_DELIVER : MEMORY_SPARE);
+    uint64_t max_bytes =
+        s->b->memory.has_pressure ? s->b->pager.limits.min_bytes : UINT64_MAX;
+    /* The reserve is only for the next message. A later one might have to wait for another segment,
+     * and its memory could then be missing for that segment's message. */
+    if (allowed_bytes < min_bytes && s->is_starved && s->q->counts.in_flight == 0 &&
+        (g == backlog_first_due(s->q, backlog_stream_key(&g->stream), s->now_ms) ||
+         g == backlog_first_due_delay(s->q, s->now_ms))) {
+        allowed_bytes = pager_available(s->b, g, MEMORY_PROGRESS);
+        max_bytes = 1;
+    }
+    if (allowed_bytes < min_bytes || fetch->quota_bytes == 0)
+        return (struct page_in_limits){0, 0};
+    return (struct page_in_limits){min_u64(fetch->quota_bytes, max_bytes),
+                                   allowed_bytes};
+}
+
+/* Pages in the data that the fetch has, within the limits, and starts its next read if it
+ * needs more. */
+static void
+run_fetch(struct step *s,
+          struct fetch *fetch,
+          struct backlog_segment *g,
+          struct page_in_limits limits)
+{
+    struct backlog_reader *reader = &fetch->reader;
+    struct page_in_builder builder;
+    struct stored_message stored;
+    enum reader_result result;
+    bool is_done = false;
+    backlog_reader_seek(s->b, reader, g, g->front.offset, reader->chunk_bytes);
+    page_in_begin(&builder, g, limits.allowed_bytes);
+    while ((result = backlog_reader_next(s->b, reader, g, &stored)) <=
+           READER_CORRUPT_BODY) {
+        is_done = g->stream.kind == BACKLOG_WAITING &&
+                  stored.message.ready_ms > s->now_ms + TAKE_MS;
+        bool is_wanted = !is_done && builder.memory_bytes < limits.wanted_bytes;
+        g->leader.is_unreadable = false;
+        if (!page_in_add(&builder, g, &stored, is_wanted) ||
+            (!is_wanted && backlog_has_message(g, stored.number)))
+            break;
+    }
+    if (builder.count > 0 || builder.refused_bytes > 0)
+        g->leader.refused_bytes = (uint32_t)builder.refused_bytes;
+    if (result == READER_UNREADABLE)
+        g->leader.is_unreadable = s->lq->pager.has_had_unreadable = true;
+    fetch->quota_bytes = is_done || result == READER_END
+                             ? 0
+                             : excess_u64(fetch->quota_bytes, builder.memory_bytes);
+    if (page_in_has_effect(&builder, g)) {
+        s->has_progress = true;
+        fetch->used_ms = s->now_ms;
+    }
+    /* No read is pending, so only the timer can lead to an attempt with a more urgent need. */
+    if (builder.refused_bytes > 0)
+        timer_advance(s->b, &s->lq->timers[TIMER_PAGE_IN], 0);
+    /* What plan_due_delays() reads beyond the limit must be able to move to shared segments. */
+    if (backlog_is_delay_stream(s->q, &g->stream) && is_due(g, s->now_ms) &&
+        !pager_may_look_ahead(s->b, s->q))
+        pager_page_in(s->b, s->lq, &builder);
+    else
+        pager_read_ahead(s->b, s->lq, &builder);
+}
+
+/* Returns true if a finished fetch should keep its unused data, because the same
+ * segment will probably be needed again soon. */
+static bool
+may_linger(const struct step *s, const struct fetch *fetch)
+{
+    return fetch->reader.chunk_bytes >= LINGER_BYTES &&
+           s->now_ms < fetch->used_ms + LINGER_MS &&
+           reads_free_slots(s->b, READ_PAGE_IN) > FETCHES_MAX * 2;
+}
+
+/* Runs all fetches. Returns true if one of them is likely to page in messages that are
+ * already due. */
+static bool
+run_fetches(struct step *s)
+{
+    struct timer *timer = &s->lq->timers[TIMER_PAGE_IN];
+    bool is_reading = false;
+    for (struct fetch *fetch = s->in->fetches; fetch < s->in->fetches + FETCHES_MAX;
+         fetch++) {
+        if (fetch->reader.segment == 0)
+            continue;
+        struct backlog_segment *g = backlog_find(s->q, fetch->reader.segment);
+        struct page_in_limits limits =
+            g == NULL ? (struct page_in_limits){0, 0} : limits_of(s, fetch, g);
+        if (limits.wanted_bytes > 0) {
+            /* A fetch without data can always start its read. */
+            if (fetch->reader.read.state != READ_DONE || !pager_is_throttled(s->b))
+                run_fetch(s, fetch, g, limits);
+            else
+                timer_advance(s->b, timer, 0);
+            g = backlog_find(s->q, fetch->reader.segment);
+        } else if (fetch->quota_bytes > 0) {
+            g = NULL; /* The segment is gone, or the memory is full. */
+            timer_advance(s->b, timer, s->now_ms + BLOCKED_MS);
+        }
+        if (g == NULL || (fetch->quota_bytes == 0 && !may_linger(s, fetch)))
+            end_fetch(s->b, s->lq, fetch);
+        else if (fetch->quota_bytes == 0)
+            timer_advance(s->b, timer, fetch->used_ms + LINGER_MS);
+        else
+            is_reading =
+                is_reading || (!g->leader.is_unreadable && is_due(g, s->now_ms));
+    }
+    return is_reading;
+}
+
+/* --- Steps --- */
+
+static bool
+has_waiting_segments(const struct queue *q)
+{
+    return q->counts.paged > q->counts.paged_dead;
+}
+
+void
+page_in_on_demand(struct broker *b, struct leader_queue *lq)
+{
+    struct pager_queue *pq = &lq->pager;
+    if (pq->page_in != NULL && pq->page_in->is_stepping)
+        return;
+    if (list_is_empty(&pq->polls) &&
+        (!has_waiting_segments(lq->queue) ||
+         (!leader_queue_has_demand(lq) &&
+          lq->queue->totals.delivered < pq->check_at_delivered)))
+        return;
+    if (pq->page_in != NULL)
+        restart_keys(pq->page_in);
+    timer_advance(b, &lq->timers[TIMER_PAGE_IN], 0);
+}
+
+static bool
+may_have_due_segment(const struct queue *q, uint64_t now_ms)
+{
+    return has_waiting_segments(q) &&
+           (keys_are_active(q) ||
+            backlog_first_due(q, slice_of(NULL, 0), now_ms) != NULL);
+}
+
+bool
+page_in_is_expected(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct page_in *in = lq->pager.page_in;
+    return may_have_due_segment(lq->queue, b->clock.time_ms) &&
+           (in == NULL || !in->is_finished || keys_search_is_interrupted(lq->queue));
+}
+
+bool
+page_in_may_look_further(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct page_in *in = lq->pager.page_in;
+    return may_have_due_segment(lq->queue, b->clock.time_ms) &&
+           (in == NULL || !in->is_finished || !in->was_starved);
+}
+
+void
+page_in_stop(struct broker *b, struct leader_queue *lq)
+{
+    struct page_in *in = lq->pager.page_in;
+    for (unsigned i = 0; in != NULL && i < FETCHES_MAX; i++)
+        backlog_reader_release(b, &in->fetches[i].reader);
+    mem_free(in);
+    lq->pager.page_in = NULL;
+}
+
+static struct page_in *
+page_in_of(struct broker *b, struct leader_queue *lq)
+{
+    if (lq->pager.page_in != NULL)
+        return lq->pager.page_in;
+    struct page_in *in = mem_calloc(1, sizeof *in);
+    for (unsigned i = 0; i < FETCHES_MAX; i++)
+        end_fetch(b, lq, &in->fetches[i]);
+    in->delivered = lq->queue->totals.delivered;
+    in->progress_ms = b->clock.time_ms;
+    lq->pager.page_in = in;
+    return in;
+}
+
+/* Delivers what has been paged in. If is_reading is false, also completes the requests
+ * that would otherwise wait for more. */
+static void
+deliver(struct step *s, bool is_reading)
+{
+    struct page_in *in = s->in;
+    if (s->has_progress || !is_reading || !s->is_starved)
+        in->progress_ms = s->now_ms;
+    /* A read that hangs must not hold an AMQP drain forever. */
+    in->is_finished =
+        !is_reading || s->now_ms >= in->progress_ms + READER_UNAVAILABLE_MS;
+    polls_after_page_in(s->b, s->lq);
+    dispatch(s->b, s->lq);
+    in->is_finished = false;
+    if (in->starved_ms != 0)
+        s->b->pager.wait_ms += s->now_ms - in->starved_ms;
+    in->starved_ms = is_reading && pager_is_starved(s->b, s->lq) ? s->now_ms : 0;
+}
+
+void
+page_in_step(struct broker *b, struct leader_queue *lq)
+{
+    struct timer *timer = &lq->timers[TIMER_PAGE_IN];
+    struct step s = {.b = b, .lq = lq, .q = lq->queue, .now_ms = b->clock.time_ms};
+    if (b->is_quiet) {
+        timer_set(b, timer, 0);
+        return;
+    }
+    s.window = pager_measure(b, lq);
+    if (!has_waiting_segments(s.q) || !pager_has_consumers(b, lq)) {
+        page_in_stop(b, lq);
+        lq->pager.check_at_delivered = s.q->totals.delivered + 1;
+        polls_after_page_in(b, lq);
+        dispatch(b, lq);
+        return;
+    }
+    s.in = page_in_of(b, lq);
+    s.in->is_stepping = true;
+    if (s.in->key_passes == 0)
+        restart_keys(s.in);
+    polls_after_page_in(b, lq);
+    s.in->was_starved = s.is_starved = pager_is_starved(b, lq);
+    plan(&s);
+    bool is_reading = run_fetches(&s);
+    if (s.has_progress)
+        restart_keys(s.in);
+    /* If no fetch is free, planning of the key streams continues when a read
+     * completes. */
+    bool continues = s.has_progress || (s.in->key_passes > 0 && free_fetch(&s) != NULL);
+    uint64_t delivered = s.q->totals.delivered;
+    deliver(&s, is_reading || continues);
+    s.in->is_stepping = false;
+    work_charge(b, WORK_VISIT_STEPS * s.visits);
+    uint64_t margin =
+        (s.window.high_bytes - s.window.low_bytes) / pager_average_bytes(s.q);
+    lq->pager.check_at_delivered = delivered + max_u64(margin / 2, 1);
+    uint64_t pause_ms = list_is_empty(&lq->pager.polls) ? CHECK_EVERY_MS : BLOCKED_MS;
+    continues = continues || s.q->totals.delivered != delivered;
+    /* Receive requests and drains wait for the end of the search as they do for a page-in. */
+    if (keys_search_is_interrupted(s.q)) {
+        (void)waiting_ready(s.q, s.now_ms);
+        continues = true;
+    }
+    timer_advance(b, timer, continues ? 0 : s.now_ms + pause_ms);
+}

@@ -1,0 +1,244 @@
+/* Derives the pager's thresholds from the budget, and measures how fast each queue is
+ * consumed.
+ *
+ * The rate is computed from the queue's counters whenever the pager needs it, so a
+ * delivery does no work for the pager. */
+#include "broker/backlog/pager.h"
+
+#include "broker/internal.h"
+#include "queue/message/keys.h"
+#include "queue/message/ledger.h"
+
+#include <assert.h>
+
+#define DEFAULT_BUDGET_BYTES (64u << 20)
+#define LOOK_AHEAD_BYTES     (256u << 20)
+#define COMPACT_AFTER_MS     600000
+/* The read-ahead window is the size of the messages that the consumers take in this
+ * time. */
+#define WINDOW_MS            200
+/* A queue counts as having consumers for this long after the pager last saw a connected
+ * consumer, a waiting receive request or a delivery. */
+#define ACTIVE_MS            10000
+
+void
+pager_init(struct broker *b, const struct broker_options *options)
+{
+    struct pager *p = &b->pager;
+    uint64_t budget = min_u64(options->resident_bytes, b->memory.budget_bytes / 2);
+    /* Page-in continues if page-out is off, and then uses the default thresholds. */
+    uint64_t scale = budget == 0 ? DEFAULT_BUDGET_BYTES : budget;
+    uint32_t segment_bytes =
+        options->segment_bytes == 0 ? BACKLOG_SEGMENT_BYTES : options->segment_bytes;
+    assert(segment_bytes <= BACKLOG_SEGMENT_BYTES);
+    p->limits = (struct pager_limits){
+        .budget_bytes = budget,
+        .segment_bytes = segment_bytes,
+        .min_bytes = (uint32_t)clamp_u64(scale / 8, 1, 16u << 10),
+        .min_messages = (uint32_t)clamp_u64(scale >> 16, 1, 16),
+        .key_bytes = (uint32_t)clamp_u64(scale / 2, 1, 64u << 10),
+        .append_bytes = (uint32_t)clamp_u64(scale / 4, 1, 1u << 20),
+        .look_ahead_bytes = min_u64(LOOK_AHEAD_BYTES, b->memory.budget_bytes / 4),
+        .compact_after_ms = (uint32_t)max_u64(
+            (uint64_t)COMPACT_AFTER_MS * segment_bytes / BACKLOG_SEGMENT_BYTES, 2000),
+    };
+    list_init(&p->queues);
+    list_init(&p->deep);
+    for (unsigned i = 0; i < PAGER_RANKS; i++)
+        list_init(&p->ranks[i]);
+}
+
+/* Counts expired and purged messages too, because they also empty the read-ahead
+ * window. */
+static uint64_t
+consumed_count(const struct queue *q)
+{
+    return q->totals.delivered + ledger_removed(q, REMOVED_DELETED) +
+           ledger_removed(q, REMOVED_EXPIRED) +
+           ledger_removed(q, REMOVED_EXPIRED_UNDELIVERED);
+}
+
+void
+pager_queue_init(struct broker *b, struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    struct pager_queue *pq = &lq->pager;
+    list_init(&pq->polls);
+    list_push_back(&b->pager.queues, &pq->in_queues);
+    pq->period_ms = b->clock.time_ms;
+    pq->period_consumed = consumed_count(q);
+    pq->delivered = q->totals.delivered;
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n))
+        CONTAINER_OF(n, struct backlog_segment, in_segments)->leader =
+            (struct backlog_leader_fields){.used_ms = b->clock.time_ms};
+    if (q->segments.count > 0)
+        compaction_schedule(b, lq);
+}
+
+void
+pager_queue_fini(struct broker *b, struct leader_queue *lq)
+{
+    struct pager_queue *pq = &lq->pager;
+    assert(list_is_empty(&pq->polls));
+    page_in_stop(b, lq);
+    compaction_stop(b, lq);
+    if (b->pager.selection.lq == lq)
+        selection_fini(&b->pager.selection);
+    list_remove(&pq->in_queues);
+    if (list_is_linked(&pq->in_rank))
+        list_remove(&pq->in_rank);
+    if (list_is_linked(&pq->in_deep))
+        list_remove(&pq->in_deep);
+}
+
+uint64_t
+pager_min_bytes(const struct broker *b, const struct queue *q)
+{
+    uint64_t bytes = b->pager.limits.min_bytes;
+    return memory_is_short(b) ? min_u64(bytes, q->segments.count * SEGMENT_COST_BYTES)
+                              : bytes;
+}
+
+/* --- Consumers --- */
+
+uint64_t
+pager_average_bytes(const struct queue *q)
+{
+    return q->counts.messages == 0 ? MESSAGE_COST_BYTES
+                                   : q->counts.memory_bytes / q->counts.messages;
+}
+
+struct window
+pager_window_of(const struct broker *b, const struct queue *q, uint64_t bytes)
+{
+    const struct pager_limits *limits = &b->pager.limits;
+    uint64_t max_bytes = min_u64(PAGER_WINDOW_MAX_BYTES, b->memory.budget_bytes / 32);
+    uint64_t min_bytes =
+        max_u64(limits->min_bytes,
+                min_u64(limits->min_messages * pager_average_bytes(q), max_bytes / 4));
+    uint64_t low_bytes = max_u64(min_u64(bytes, max_bytes), min_bytes);
+    return (struct window){low_bytes,
+                           low_bytes + max_u64(low_bytes / 8, (min_bytes + 1) / 2)};
+}
+
+struct window
+pager_measure(const struct broker *b, struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    struct pager_queue *pq = &lq->pager;
+    uint64_t now_ms = b->clock.time_ms;
+    if (q->session_order.count > q->counts.saved_sessions || lq->poll_count > 0 ||
+        q->totals.delivered != pq->delivered)
+        pq->active_until_ms = now_ms + ACTIVE_MS;
+    pq->delivered = q->totals.delivered;
+
+    uint64_t count = consumed_count(q) - pq->period_consumed;
+    if (now_ms >= pq->period_ms + WINDOW_MS) {
+        pq->previous_count = count * WINDOW_MS / (now_ms - pq->period_ms);
+        pq->period_ms = now_ms;
+        pq->period_consumed = consumed_count(q);
+        count = 0;
+    }
+    count = min_u64(max_u64(count, pq->previous_count), PAGER_WINDOW_MAX_BYTES);
+    struct window window = pager_window_of(b, q, count * pager_average_bytes(q));
+    if (window.high_bytes >= pq->peak_bytes || now_ms >= pq->peak_ms + ACTIVE_MS) {
+        pq->peak_bytes = window.high_bytes;
+        pq->peak_ms = now_ms;
+    }
+    return window;
+}
+
+bool
+pager_has_consumers(const struct broker *b, const struct leader_queue *lq)
+{
+    return b->clock.time_ms < lq->pager.active_until_ms;
+}
+
+bool
+pager_is_starved(const struct broker *b, const struct leader_queue *lq)
+{
+    return !list_is_empty(&lq->pager.polls) || selective_is_starved(lq) ||
+           (leader_queue_has_demand(lq) &&
+            waiting_ready(lq->queue, b->clock.time_ms) == NULL);
+}
+
+bool
+pager_is_below(const struct broker *b,
+               const struct queue *q,
+               enum look_ahead_level level)
+{
+    const struct backlog_segment *g = backlog_after(q, 0);
+    uint64_t account = g == NULL ? q->tenant->account : charges_largest(g->charges);
+    uint64_t used_bytes = memory_queue_used_bytes(q);
+    uint64_t max_bytes =
+        min_u64(b->memory.budget_bytes / 4,
+                used_bytes + memory_available(b, MEMORY_SPARE, account, q));
+    return queue_resident_bytes(q) * LOOK_AHEAD_LIMIT <
+               b->pager.limits.look_ahead_bytes * level &&
+           used_bytes * LOOK_AHEAD_LIMIT < max_bytes * level;
+}
+
+bool
+pager_may_look_ahead(const struct broker *b, const struct queue *q)
+{
+    return pager_is_below(b, q, LOOK_AHEAD_LIMIT);
+}
+
+uint64_t
+pager_ready_until_ms(const struct broker *b, const struct queue *q)
+{
+    return b->clock.time_ms +
+           (keys_keep_order(q) ? 1000 * q->settings[SETTING_DELAY_SECS] : 0);
+}
+
+/* --- The operator's view --- */
+
+struct queue_paging
+broker_queue_paging(const struct queue *q)
+{
+    const struct leader_queue *lq = leader_queue_of(q);
+    struct queue_paging paging = {.is_at_look_ahead_limit = false};
+    if (lq == NULL)
+        return paging;
+    /* period_ms serves as the current time here. It is recent, because pager_measure()
+     * runs at least twice a second for a queue that has consumers. */
+    paging.is_at_look_ahead_limit = lq->pager.page_in != NULL &&
+                                    lq->pager.period_ms < lq->pager.look_ahead_until_ms;
+    for (struct tree_node *n = tree_first(&q->segments);
+         n != NULL && lq->pager.has_had_unreadable; n = tree_next(n)) {
+        const struct backlog_segment *g =
+            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        if (!g->leader.is_unreadable)
+            continue;
+        if (paging.unreadable_segments++ == 0)
+            paging.first_unreadable = g->id;
+        paging.unreadable_messages += g->left.messages;
+    }
+    return paging;
+}
+
+void
+broker_segments_repaired(struct broker *b)
+{
+    LIST_FOREACH (node, &b->pager.queues) {
+        struct leader_queue *lq =
+            CONTAINER_OF(node, struct leader_queue, pager.in_queues);
+        for (struct tree_node *n = tree_first(&lq->queue->segments);
+             n != NULL && lq->pager.has_had_unreadable; n = tree_next(n))
+            CONTAINER_OF(n, struct backlog_segment, in_segments)->leader.is_unreadable =
+                false;
+        lq->pager.has_had_unreadable = false;
+    }
+}
+
+uint64_t
+broker_resident_budget(const struct broker *b)
+{
+    return b->pager.limits.budget_bytes;
+}
+
+uint64_t
+broker_page_in_wait_ms(const struct broker *b)
+{
+    return b->pager.wait_ms;
+}

@@ -1,0 +1,303 @@
+/* Keeps all parked requests in one list. An entry refers to its queue by number, so the
+ * deletion of a queue needs no special treatment. */
+#include "broker/backlog/parked.h"
+
+#include "base/mem.h"
+#include "broker/tenant/admin_jobs.h"
+#include "broker/api/api.h"
+#include "broker/admin/audit.h"
+#include "broker/internal.h"
+#include "broker/admin/operate.h"
+#include "broker/outbox.h"
+#include "broker/admin/stats_query.h"
+
+#include <assert.h>
+
+struct parked {
+    struct list_node in_parking;
+    struct rpc_msg *rpc; /* NULL while the request is being handled. */
+    uint64_t queue;
+    uint64_t pass; /* The last pass that has reached this request. */
+    /* The logged-in client, or NULL for an API request or an operator's request. */
+    struct client *client;
+    struct mail_list behind; /* The client's later requests. */
+    struct actor actor;
+    struct stats_query *stats_query; /* The progress of stats_read(), or NULL. */
+    struct admin_job job;            /* Zeroed for an API request. */
+    uint64_t arrival_ms;             /* In cluster time. */
+    uint64_t arrival_mono_ms;        /* In monotonic time. */
+};
+
+void
+parked_init(struct parking *parking)
+{
+    list_init(&parking->requests);
+    parking->timer.kind = TIMER_PARKED;
+}
+
+static struct parked *
+parked_of(struct list_node *node)
+{
+    return CONTAINER_OF(node, struct parked, in_parking);
+}
+
+static void
+parked_free(struct broker *b, struct parked *p)
+{
+    admin_job_end(b, &p->job);
+    stats_query_free(b, p->stats_query);
+    if (p->client != NULL)
+        p->client->parked = NULL;
+    if (p->rpc != NULL)
+        rpc_free(p->rpc);
+    rpc_list_free(&p->behind);
+    list_remove(&p->in_parking);
+    mem_free(p);
+}
+
+/* Requests with and without a logged-in client are counted separately, so that forged receipt
+ * handles cannot lock out an admin. */
+static bool
+is_full(const struct parking *parking, uint64_t queue, bool has_client)
+{
+    uint32_t all = 0;
+    uint32_t own = 0;
+    LIST_FOREACH (node, &parking->requests) {
+        const struct parked *p = parked_of(node);
+        if ((p->client != NULL) != has_client)
+            continue;
+        all++;
+        own += p->queue == queue;
+    }
+    return all >= PARKED_MAX || own >= PARKED_PER_QUEUE;
+}
+
+static void
+set_arrival(const struct broker *b, struct parked *p)
+{
+    p->arrival_ms = b->clock.time_ms;
+    p->arrival_mono_ms = b->clock.mono_ms;
+}
+
+/* Parks a request and returns 0, or returns an error code. The operator's requests are not
+ * limited here, because the number of admin connections bounds them. */
+static unsigned
+park(struct broker *b,
+     const struct leader_queue *lq,
+     struct client *c,
+     struct rpc_msg *rpc,
+     uint64_t max_ms)
+{
+    struct parking *parking = &b->parking;
+    /* If rpc is the request that is being retried, reuse its entry. During a retry, the
+     * broker may also park a different request, such as a long poll, which needs a new
+     * entry. */
+    struct parked *p = parking->current_rpc == rpc ? parking->current : NULL;
+    if (p == NULL) {
+        bool is_admin = rpc->kind == RPC_ADMIN;
+        struct tenant *t = is_admin ? admin_job_tenant(b, lq->queue) : NULL;
+        bool is_operator = is_admin && t == NULL;
+        unsigned code = admin_job_admit(b, t);
+        if (code != 0)
+            return code;
+        if (!is_operator && is_full(parking, lq->queue->number, c != NULL))
+            return FAILURE_BACKLOG_SEARCH;
+        p = mem_calloc(1, sizeof *p);
+        admin_job_begin(b, &p->job, t);
+        p->queue = lq->queue->number;
+        p->client = c;
+        p->actor = b->actor;
+        set_arrival(b, p);
+        list_push_back(&parking->requests, &p->in_parking);
+        if (!timer_is_set(&parking->timer))
+            timer_set(b, &parking->timer, b->clock.time_ms);
+    } else if (b->clock.mono_ms - p->arrival_mono_ms >= max_ms) {
+        return FAILURE_BACKLOG_SEARCH;
+    }
+    assert(p->rpc == NULL);
+    p->rpc = rpc;
+    if (c != NULL)
+        c->parked = p;
+    return 0;
+}
+
+unsigned
+park_admin(struct broker *b, struct client *c, struct request *r)
+{
+    /* An operator's request has only a temporary client, which is in no list. */
+    bool is_logged_in = list_is_linked(&c->in_leader_queue);
+    return park(b, c->lq, is_logged_in ? c : NULL, &r->rpc, PARKED_MAX_MS);
+}
+
+bool
+park_api(struct broker *b,
+         const struct leader_queue *lq,
+         struct api_request *request,
+         uint64_t max_ms)
+{
+    return park(b, lq, NULL, &request->rpc, max_ms) == 0;
+}
+
+void
+park_or_refuse_api(struct broker *b,
+                   const struct leader_queue *lq,
+                   struct api_request *request,
+                   enum status status)
+{
+    if (status != ST_AGAIN || !park_api(b, lq, request, PARKED_MAX_MS))
+        api_refuse(b, request, scan_failure(status));
+}
+
+void
+park_behind(struct client *c, struct rpc_msg *rpc)
+{
+    mail_list_add(&c->parked->behind, &rpc->mail);
+}
+
+uint64_t
+parked_arrival_ms(const struct broker *b)
+{
+    const struct parked *p = b->parking.current;
+    return p != NULL ? p->arrival_ms : b->clock.time_ms;
+}
+
+struct stats_query **
+parked_stats_query(struct broker *b)
+{
+    return b->parking.current == NULL ? NULL : &b->parking.current->stats_query;
+}
+
+static void
+handle_for_operator(struct broker *b, const struct parked *p, struct request *r)
+{
+    const struct queue *q = state_queue(b->state, p->queue);
+    if (q == NULL) {
+        reply_refuse(b, NULL, r, FAILURE_NO_QUEUE, batch_barrier(b));
+        return;
+    }
+    broker_set_actor(b, &p->actor);
+    enum status status = broker_admin_request(b, slice_from_text(q->name), r);
+    assert(status == ST_OK);
+    (void)status;
+    broker_set_actor(b, NULL);
+}
+
+/* Removes and returns the client's next request, or returns NULL. */
+static struct rpc_msg *
+pop_behind(struct parked *p)
+{
+    struct mail *mail = p->behind.first;
+    if (mail == NULL)
+        return NULL;
+    p->behind.first = mail->next;
+    if (mail->next == NULL)
+        p->behind = (struct mail_list){.first = NULL};
+    mail->next = NULL;
+    return CONTAINER_OF(mail, struct rpc_msg, mail);
+}
+
+/* Handles the parked request p again, and then the requests that its client sent after
+ * it. Returns true as soon as one of them is parked or must wait for another turn.
+ * Otherwise frees p and returns false. */
+static bool
+retry(struct broker *b, struct parked *p)
+{
+    struct rpc_msg *rpc = p->rpc;
+    b->parking.current = p;
+    p->rpc = NULL;
+    if (p->client != NULL)
+        p->client->parked = NULL;
+    while (rpc != NULL) { /* bound: LIMIT_PENDING_REQUESTS */
+        b->parking.current_rpc = rpc;
+        if (p->client == NULL && rpc->kind == RPC_ADMIN)
+            handle_for_operator(b, p, CONTAINER_OF(rpc, struct request, rpc));
+        else
+            broker_handle_in_turn(b, rpc);
+        if (p->rpc != NULL)
+            break;
+        stats_query_free(b, p->stats_query);
+        p->stats_query = NULL;
+        rpc = pop_behind(p);
+        set_arrival(b, p);
+        if (rpc != NULL && !work_may_continue(b)) {
+            p->rpc = rpc;
+            p->client->parked = p;
+            break;
+        }
+    }
+    b->parking.current = NULL;
+    b->parking.current_rpc = NULL;
+    if (rpc == NULL)
+        parked_free(b, p);
+    return rpc != NULL;
+}
+
+/* Returns the leader state of the entry's queue if its request has receipt handles, or
+ * NULL. */
+static struct leader_queue *
+queue_of_handles(const struct broker *b, const struct parked *p)
+{
+    if (p->rpc->kind != RPC_API_REQUEST)
+        return NULL;
+    enum api_operation operation =
+        CONTAINER_OF(p->rpc, struct api_request, rpc)->operation;
+    const struct queue *q = state_queue(b->state, p->queue);
+    return q != NULL && (operation == API_DELETE || operation == API_EXTEND)
+               ? leader_queue_of(q)
+               : NULL;
+}
+
+/* A queue runs only one disk search for receipt handles at a time. If a request with
+ * receipt handles still has to wait, the loop therefore skips all later requests with
+ * receipt handles for the same queue.
+ *
+ * The iteration is safe because a retry can remove only its own entry from the list. A
+ * request that can be parked never frees a client or a queue. */
+void
+parked_retry(struct broker *b)
+{
+    struct parking *parking = &b->parking;
+    parking->pass += !parking->is_in_pass;
+    parking->is_in_pass = false;
+    LIST_FOREACH_SAFE (node, &parking->requests) {
+        if (parked_of(node)->pass == parking->pass)
+            continue;
+        parking->is_in_pass = !work_may_continue(b);
+        if (parking->is_in_pass)
+            break;
+        parked_of(node)->pass = parking->pass;
+        struct leader_queue *lq = queue_of_handles(b, parked_of(node));
+        if (lq != NULL && lq->handles_pass == parking->pass)
+            continue;
+        if (retry(b, parked_of(node)) && lq != NULL)
+            lq->handles_pass = parking->pass;
+    }
+    if (!list_is_empty(&parking->requests))
+        timer_set(b, &parking->timer, b->clock.time_ms);
+}
+
+void
+parked_forget_client(struct broker *b, struct client *c)
+{
+    if (c->parked != NULL)
+        parked_free(b, c->parked);
+}
+
+void
+parked_forget(struct broker *b, uint16_t origin, const uint64_t *conn)
+{
+    LIST_FOREACH_SAFE (node, &b->parking.requests) {
+        const struct rpc_msg *rpc = parked_of(node)->rpc;
+        if (rpc->kind == RPC_API_REQUEST && rpc->origin == origin &&
+            (conn == NULL || rpc->conn == *conn))
+            parked_free(b, parked_of(node));
+    }
+}
+
+void
+parked_drop(struct broker *b)
+{
+    LIST_FOREACH_SAFE (node, &b->parking.requests)
+        parked_free(b, parked_of(node));
+    timer_cancel(b, &b->parking.timer);
+}

@@ -1,0 +1,84 @@
+/* Applies the entries of a client batch. The reply waits for the latest commit that any entry needs. */
+#include "broker/client/client_batch.h"
+
+#include "broker/internal.h"
+#include "broker/outbox.h"
+#include "broker/publish/publish.h"
+#include "broker/delivery/settle.h"
+
+BATCH_ASSERT_BOUNDED(CLIENT_BATCH_ENTRIES, 0);
+
+static void
+set_result(struct broker *b, struct client_batch_entry *entry, unsigned code)
+{
+    entry->code = (uint16_t)code;
+    if (code != 0)
+        b->refusals[code - FAILURE_FIRST]++;
+}
+
+/* Returns true if the records of all publishes fit in one log entry. The protocol's limits on a
+ * batch guarantee that, but the broker does not rely on them. */
+static bool
+fits_entry(const struct queue *q, const struct client_batch *batch)
+{
+    uint64_t size_bytes = 0;
+    for (uint32_t i = 0; i < batch->count; i++)
+        if (batch->publishes[i].body != NULL)
+            size_bytes += batch->publishes[i].body->size;
+    return publish_fits_entry(q, batch->count, size_bytes);
+}
+
+static void
+handle_publishes(struct broker *b, struct client *c, struct request *r)
+{
+    struct client_batch *batch = r->batch;
+    bool fits = fits_entry(c->lq->queue, batch);
+    uint64_t required_batch = BATCH_NONE;
+    for (uint32_t i = 0; i < batch->count; i++) {
+        struct client_batch_entry *entry = &batch->entries[i];
+        struct publish_result result = {.code = fits ? entry->parser_code
+                                                     : FAILURE_REQUEST_SIZE};
+        if (result.code == 0)
+            result = publish_one(b, c, &batch->publishes[i]);
+        else
+            rejections_add(b, c->lq->queue, result.code, 1);
+        entry->id = result.id;
+        entry->is_duplicate = result.is_duplicate;
+        if (result.code != 0)
+            publish_explain(b, c->lq, &batch->publishes[i], result.code, &entry->late);
+        set_result(b, entry, result.code);
+        required_batch = max_u64(required_batch, result.required_batch);
+    }
+    reply_ok(b, c, r, REPLY_STATUS, required_batch);
+    publish_dispatch(b, c->lq);
+}
+
+static void
+handle_acks(struct broker *b, struct client *c, struct request *r)
+{
+    uint64_t required_batch = BATCH_NONE;
+    settle_record_response(b, c);
+    for (uint32_t i = 0; i < r->batch->count; i++) {
+        struct client_batch_entry *entry = &r->batch->entries[i];
+        const struct settle_fields ack = {
+            .id = entry->id, .has_id = true, .outcome = OUTCOME_ACK};
+        struct message *m = settle_find_delivery(c, &ack);
+        set_result(b, entry, m == NULL ? FAILURE_NO_MESSAGE : 0);
+        required_batch =
+            max_u64(required_batch, m == NULL ? batch_required_for_read(b)
+                                              : settle_apply(b, c, m, &ack));
+    }
+    reply_ok(b, c, r, REPLY_STATUS, required_batch);
+    consumer_update(b, c->consumer);
+    dispatch(b, c->lq);
+}
+
+void
+client_batch_handle(struct broker *b, struct client *c, struct request *r)
+{
+    work_charge(b, r->batch->count * WORK_DECISION_STEPS);
+    if (r->batch->publishes != NULL)
+        handle_publishes(b, c, r);
+    else
+        handle_acks(b, c, r);
+}

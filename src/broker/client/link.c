@@ -1,0 +1,322 @@
+/* Attaches and detaches AMQP links and sets their credit. dispatch.c delivers their
+ * messages. */
+#include "broker/client/link.h"
+
+#include "base/minmax.h"
+#include "broker/tenant/access.h"
+#include "broker/admin/audit.h"
+#include "broker/tenant/authz.h"
+#include "broker/delivery/browser.h"
+#include "broker/client/client.h"
+#include "broker/tenant/client_share.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/internal.h"
+#include "broker/admin/metadata.h"
+#include "broker/admin/operate.h"
+#include "broker/outbox.h"
+#include "broker/tenant/quota.h"
+#include "broker/delivery/retry.h"
+#include "broker/delivery/session.h"
+#include "broker/client/subscriber.h"
+#include "broker/client/temporary.h"
+#include "broker/topic/topics.h"
+
+#include <string.h>
+
+/* Settings for automatically created queues, used if the node's defaults are 0. */
+#define AUTO_UNUSED_SECS       86400
+#define DURABLE_RETENTION_SECS (14 * 86400)
+#define DURABLE_UNUSED_SECS    (30 * 86400)
+/* The cap on max-messages-memory of a temporary queue. Such a queue usually receives
+ * the replies in a request-reply exchange, and these are charged to the tenant that
+ * sends them. A requester that never reads its replies must not use up that tenant's
+ * quota. */
+#define TEMPORARY_MEMORY_BYTES (64u << 20)
+
+static void
+set_unless_configured(uint64_t *settings, enum setting_id id, uint64_t value)
+{
+    if (settings[id] == 0)
+        settings[id] = value;
+}
+
+static void
+inherit_limit(uint64_t *settings, const struct queue *topic, enum setting_id id)
+{
+    settings[id] = min_u64(settings[id], topic->settings[id]);
+}
+
+/* Changes the node's defaults into the settings of a queue or topic that a link creates. */
+static void
+adjust_settings(struct slice name, uint16_t options, uint64_t *settings)
+{
+    if (!(options & LINK_STANDARD_OUTCOMES))
+        settings[SETTING_ON_REJECT] = POLICY_DISCARD;
+    set_unless_configured(settings, SETTING_DELETE_UNUSED_SECS, AUTO_UNUSED_SECS);
+    if (name_is_topic(name)) {
+        settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
+        /* The overflow (broker/topic/overflow.h) keeps messages as long as a durable subscriber does. */
+        settings[SETTING_ARCHIVE_DAYS] =
+            max_u64(settings[SETTING_ARCHIVE_DAYS], DURABLE_RETENTION_SECS / 86400);
+    } else {
+        retry_set_default_limit(settings);
+    }
+    if (name_is_reserved(name))
+        settings[SETTING_DELETE_UNUSED_SECS] =
+            name_is_durable(name) ? DURABLE_UNUSED_SECS : 0;
+    if (name_is_durable(name)) {
+        set_unless_configured(settings, SETTING_RETENTION_SECS, DURABLE_RETENTION_SECS);
+        set_unless_configured(settings, SETTING_DLQ_RETENTION_SECS,
+                              DURABLE_RETENTION_SECS);
+    }
+    if (name_is_temporary(name))
+        settings[SETTING_MAX_MESSAGES_MEMORY] =
+            min_u64(settings[SETTING_MAX_MESSAGES_MEMORY], TEMPORARY_MEMORY_BYTES);
+}
+
+static unsigned
+create_topic(struct broker *b, const struct queue_spec *spec)
+{
+    struct bytes map = {0};
+    unsigned code = broker_create_topic(b, spec);
+    if (code != 0 || name_is_reserved(spec->name))
+        return code;
+    metadata_put(&map, &(struct metadata_entry){METADATA_ATTRIBUTE,
+                                                slice_from_text(METADATA_AUTO_CREATED),
+                                                slice_from_text("AMQP")});
+    (void)broker_metadata_store(b, state_queue_by_name(b->state, spec->name),
+                                slice_of(map.data, map.size));
+    bytes_fini(&map);
+    return 0;
+}
+
+unsigned
+link_create(struct broker *b,
+            struct slice name,
+            uint16_t options,
+            const struct queue *topic)
+{
+    struct queue_spec spec = {
+        .name = name, .tier = TIER_STANDARD, .may_be_reserved = true};
+    uint64_t batch;
+    memcpy(spec.settings, b->queue_settings, sizeof spec.settings);
+    adjust_settings(name, options, spec.settings);
+    if (topic != NULL) {
+        inherit_limit(spec.settings, topic, SETTING_MAX_MESSAGES);
+        inherit_limit(spec.settings, topic, SETTING_MAX_MESSAGES_MEMORY);
+    }
+    if (name_is_topic(name))
+        return create_topic(b, &spec);
+    enum status status = broker_create_queue(b, &spec, &batch);
+    if (status == ST_OK)
+        return 0;
+    if (status == ST_RANGE)
+        return FAILURE_QUEUES;
+    if (status == ST_DENIED)
+        return FAILURE_QUOTA_QUEUES;
+    if (status == ST_NOMEM)
+        return FAILURE_NO_MEMORY;
+    return status == ST_FULL ? FAILURE_NO_DISK_SPACE : FAILURE_NAME;
+}
+
+/* Repeats the protocol's permission check, because the access key may have changed since. */
+static bool
+is_still_permitted(struct broker *b,
+                   const struct link_fields *link,
+                   enum login_role role,
+                   uint16_t options)
+{
+    char name[STORED_NAME_BYTES + 1] = "";
+    memcpy(name, link->name, link->name_size);
+    return link->key < KEY_FIRST ||
+           authz_allow_link(b, (struct credential){link->key, link->generation}, name,
+                            role, options);
+}
+
+/* Checks the tenant's quota and the limit on all links. The per-queue limit is not enough, because
+ * one connection can have thousands of links to different queues. Returns 0 or an error code. */
+static unsigned
+admit(const struct broker *b, struct tenant *t)
+{
+    uint64_t max =
+        min_u64(LIMIT_LINKS, b->memory.budget_bytes / LIMIT_LINK_SHARE_BYTES);
+    return b->links >= max ? FAILURE_NO_MEMORY
+                           : quota_admit(t, QUOTA_LINKS, 1, max - b->links);
+}
+
+unsigned
+link_check_target(struct broker *b,
+                  const struct link_fields *link,
+                  enum login_role role,
+                  const struct queue *found)
+{
+    struct slice name = slice_of(link->name, link->name_size);
+    if (access_denies(b->state, found, &link->verdict))
+        return FAILURE_DLQ_PERMISSION;
+    if (!is_still_permitted(b, link, role, link->options))
+        return FAILURE_DENIED;
+    if (found != NULL && queue_is_fenced(found))
+        return FAILURE_MOVING;
+    /* A browser whose access key may only inspect the queue must not create it. */
+    if (found == NULL && !is_still_permitted(b, link, role, 0))
+        return FAILURE_NO_QUEUE;
+    if (role == ROLE_PUBLISHER && name_is_subscriber(name))
+        return FAILURE_NOT_OWNER;
+    if (found == NULL && name_is_reserved(name))
+        return name_is_topic(name) ? FAILURE_NO_TOPIC : FAILURE_NO_QUEUE;
+    if (found == NULL && name_is_topic(name))
+        return link->may_create && (link->options & LINK_JMS_TOPICS) ? 0
+                                                                     : FAILURE_NO_TOPIC;
+    /* Unless may_share_topic_name is set, a link must not create a queue with the name
+     * of a topic. The address is probably a mistake, and the new queue would receive
+     * the messages of clients that publish to the topic without the prefix
+     * "topics/". */
+    if (found == NULL && !link->may_share_topic_name &&
+        state_topic_by_name(b->state, name) != NULL)
+        return FAILURE_TOPIC_ADDRESS;
+    return 0;
+}
+
+unsigned
+link_create_target(struct broker *b, const struct link_fields *link)
+{
+    if (!link->may_create)
+        return FAILURE_NO_QUEUE;
+    broker_set_actor(b, &link->actor);
+    unsigned code =
+        link_create(b, slice_of(link->name, link->name_size), link->options, NULL);
+    broker_set_actor(b, NULL);
+    return code;
+}
+
+/* Finds or creates the link's queue and checks the limits. Returns 0 or an error
+ * code. */
+static unsigned
+find_lq(struct broker *b,
+        const struct link_fields *link,
+        enum login_role role,
+        struct leader_queue **ret_lq)
+{
+    struct slice name = slice_of(link->name, link->name_size);
+    const struct queue *found = state_queue_by_name(b->state, name);
+    unsigned code = link_check_target(b, link, role, found);
+    /* A link that is rejected must not create its queue. */
+    if (code == 0)
+        code = admit(b, tenant_of_key(b->state, link->key, found));
+    if (code == 0 && found == NULL)
+        code = link_create_target(b, link);
+    if (code != 0)
+        return code;
+    const struct queue *q = state_queue_by_name(b->state, name);
+    if (leader_queue_of(q)->tasks >= q->settings[SETTING_MAX_TASKS])
+        return FAILURE_MAX_TASKS;
+    *ret_lq = leader_queue_of(q);
+    return client_share_admit(*ret_lq, tenant_of_key(b->state, link->key, q),
+                              QUOTA_LINKS);
+}
+
+/* Returns the maximum number of unacked messages for a consuming link. If an operator has
+ * lowered the queue's max-subscriber-capacity, that setting applies to every link. */
+static uint32_t
+capacity_of(const struct client *c)
+{
+    uint32_t max = (uint32_t)session_max_capacity(c->lq->queue);
+    return max == LIMIT_CAPACITY && (c->link_options & LINK_MANY_UNSETTLED)
+               ? LIMIT_LINK_CAPACITY
+               : max;
+}
+
+/* Creates or finds the queue for a link that asks for a temporary queue or a topic
+ * subscriber, and stores the queue's name in link.name of the login. For a link that
+ * names its queue, only checks that the link may consume from a reserved name. Returns
+ * 0 or an error code. */
+static unsigned
+prepare_node(struct broker *b, struct request *login)
+{
+    struct login_fields *fields = login->login;
+    struct slice name = slice_of(fields->link.name, fields->link.name_size);
+    if (fields->node.request == NODE_LOOK_UP)
+        return subscriber_look_up(b, fields);
+    if (fields->node.request == NODE_NAMED) {
+        bool is_foreign = fields->role == ROLE_SUBSCRIBER && name_is_reserved(name) &&
+                          !temporary_is_owner(b, name, &login->rpc);
+        return is_foreign ? FAILURE_NOT_OWNER : 0;
+    }
+    /* A link that is rejected must not create its queue. */
+    unsigned code = admit(b, tenant_of_key(b->state, fields->link.key, NULL));
+    if (code != 0)
+        return code;
+    broker_set_actor(b, &fields->link.actor);
+    code = fields->node.request == NODE_TEMPORARY ? temporary_create(b, login)
+                                                  : subscriber_prepare(b, login);
+    broker_set_actor(b, NULL);
+    return code;
+}
+
+void
+link_attach(struct broker *b, struct request *login)
+{
+    struct leader_queue *lq = NULL;
+    const struct link_fields *link = &login->login->link;
+    unsigned code =
+        selective_admit(b, tenant_of_key(b->state, link->key, NULL), link->selector);
+    if (code == 0)
+        code = prepare_node(b, login);
+    if (code == 0)
+        code = find_lq(b, &login->login->link, login->login->role, &lq);
+    if (code == 0 && login->login->role == ROLE_SUBSCRIBER && lq->queue->topic != NULL)
+        code = FAILURE_IS_TOPIC;
+    if (code != 0) {
+        reply_refuse(b, NULL, login, code, batch_required_for_read(b));
+        return;
+    }
+    struct client *c = client_log_in(b, lq, login);
+    if (c->role == ROLE_SUBSCRIBER && (c->link_options & LINK_IS_BROWSER)) {
+        browser_begin(b, c, login->login->link.selector, &(struct uuid){{0}});
+    } else if (c->role == ROLE_SUBSCRIBER) {
+        session_begin(b, c, capacity_of(c));
+        c->consumer->is_presettled = login->login->link.is_presettled;
+        c->consumer->link_options = c->link_options;
+        c->consumer->round_robin_seq = ++lq->round_robin_seq;
+        selective_set_selector(b, c->consumer, login->login->link.selector);
+        login->reply.id = c->consumer->session->id;
+        session_set_identity(b, c, &login->login->identity);
+    }
+    login->reply.number = lq->queue->settings[SETTING_MAX_MESSAGE_BYTES];
+    reply_ok(b, c, login, REPLY_STATUS, batch_required_for_read(b));
+}
+
+/* Credit is not replicated. The gateway sends it to the next leader after a
+ * failover. */
+void
+link_credit(struct broker *b, struct client *c, struct request *r)
+{
+    struct consumer *consumer = c->consumer;
+    if (c->browser != NULL) {
+        struct credit_fields credit = r->credit;
+        reply_ok(b, c, r, REPLY_STATUS, BATCH_NONE);
+        browser_set_credit(b, c, credit);
+        return;
+    }
+    consumer->credit = r->credit;
+    if (list_is_linked(&consumer->in_draining))
+        list_remove(&consumer->in_draining);
+    if (consumer->credit.drain != 0)
+        list_push_back(&c->lq->draining, &consumer->in_draining);
+    reply_ok(b, c, r, REPLY_STATUS, BATCH_NONE);
+    consumer_update(b, consumer);
+    dispatch(b, c->lq);
+}
+
+void
+link_detach(struct broker *b, struct client *c)
+{
+    struct list_node *head = &c->consumer->session->unacked.head;
+    for (struct list_node *node = head->prev; node != head; node = node->prev) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (m->sent_seq <= c->frames_sent)
+            break;
+        m->is_unseen = true;
+    }
+    session_end_link(b, c);
+}

@@ -1,0 +1,281 @@
+/* Restores the clients of the previous leader after a failover, and pauses or ends the
+ * clients of a gateway.
+ *
+ * For each consumer, the gateway sends a list of the messages that the consumer has
+ * received but not settled. The list is accurate, because the gateway first gives the
+ * client all replies that the previous leader stored in the log. The broker compares
+ * the list with the session's unacked messages:
+ * - A message that is only in the list was deleted or dead-lettered, and the client is
+ *   notified.
+ * - A message that is only in the session never reached the client. */
+#include "broker/gateways.h"
+
+#include "base/mem.h"
+#include "broker/admin/admin.h"
+#include "broker/api/api.h"
+#include "broker/tenant/authz.h"
+#include "broker/delivery/browser.h"
+#include "broker/client/client.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/internal.h"
+#include "broker/delivery/isolation.h"
+#include "broker/delivery/lease.h"
+#include "broker/outbox.h"
+#include "broker/publish/producer.h"
+#include "broker/delivery/session.h"
+
+static bool
+is_browser(const struct reattach_state *s)
+{
+    return s->role == ROLE_SUBSCRIBER && (s->link_options & LINK_IS_BROWSER);
+}
+
+static bool
+has_session(const struct reattach_state *s)
+{
+    return s->role == ROLE_SUBSCRIBER && s->type == QUEUE_DISTRIBUTE && !is_browser(s);
+}
+
+/* Returns the client's saved consumer, or NULL if the session has ended or was resumed
+ * on another connection. */
+static struct consumer *
+find_consumer(const struct queue *q, const struct reattach_state *s)
+{
+    const struct session *x = queue_session(q, &s->session);
+    bool is_there = x != NULL && x->is_saved && x->is_link == s->is_link &&
+                    uuid_compare(&x->id, &s->session) == 0;
+    return is_there ? consumer_of(x) : NULL;
+}
+
+/* Returns true if q has a message with this id, or a segment that may contain one. */
+static bool
+may_have_message(const struct queue *q, const struct uuid *id)
+{
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n))
+        if (backlog_may_have_id(CONTAINER_OF(n, struct backlog_segment, in_segments),
+                                id))
+            return true;
+    return queue_message(q, id) != NULL;
+}
+
+/* Notifies a reattached client that the message with this id, which the client had
+ * received, is no longer in flight to it. The reported cause is inferred from where the
+ * message is now. If it still exists, it has either timed out or been dead-lettered,
+ * and may have been redriven since. This function cannot read the disk, so it assumes
+ * that the message exists if it may be paged out. */
+static void
+send_revocation(struct broker *b, struct client *c, const struct uuid *id)
+{
+    const struct queue *q = c->lq->queue;
+    const struct queue *target = queue_dead_target(b->state, q);
+    bool is_moved =
+        may_have_message(q, id) || (target != NULL && may_have_message(target, id));
+    enum revocation_cause cause = is_moved ? REVOKED_MOVED : REVOKED_DELETED;
+    const struct message *m = queue_message(q, id);
+    if (q->settings[SETTING_ACK_TIMEOUT_SECS] > 0 && may_have_message(q, id) &&
+        (m == NULL || m->state != MESSAGE_DEAD))
+        cause = REVOKED_TIMED_OUT;
+    admin_notify(b, c, id, cause, BATCH_NONE);
+}
+
+static void
+mark_sent(struct broker *b, struct client *c, const struct reattach *a)
+{
+    for (uint32_t i = 0; i < a->sent_count; i++) {
+        struct message *m = queue_message(c->lq->queue, &a->sent[i].id);
+        if (m == NULL || m->state != MESSAGE_UNACKED ||
+            m->consumer != c->consumer->session) {
+            send_revocation(b, c, &a->sent[i].id);
+            continue;
+        }
+        m->sent_seq = a->sent[i].number;
+        m->was_sent = true;
+    }
+}
+
+/* Handles the unacked messages that a reattached consumer never received. For an AMQP
+ * link they are requeued, because its credit may have changed. For a WebSocket session
+ * they are sent now.
+ *
+ * The delivery numbers (sent_seq) must increase along the unacked list (invariant B3 in
+ * internal.h). Messages that were forwarded in a leadership transfer can be out of
+ * order, so their numbers are reset to 0. */
+static void
+continue_emitting(struct broker *b, struct consumer *consumer)
+{
+    uint64_t last_mark = 0;
+    LIST_FOREACH_SAFE (node, &consumer->session->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (!m->was_sent && consumer->session->is_link)
+            (void)requeue_in_place(b, m);
+        else if (!m->was_sent && consumer->next_emit == NULL)
+            consumer->next_emit = m;
+        else if (consumer->next_emit != NULL || m->sent_seq <= last_mark)
+            m->sent_seq = 0;
+        else
+            last_mark = m->sent_seq;
+    }
+}
+
+static void
+attach_session(struct broker *b,
+               struct client *c,
+               struct consumer *consumer,
+               const struct reattach *a)
+{
+    session_reattach(b, c, consumer);
+    session_set_identity(b, c, &a->identity);
+    if (c->is_link) {
+        consumer->is_presettled = a->state.is_presettled;
+        consumer->link_options = c->link_options;
+        consumer->round_robin_seq = ++c->lq->round_robin_seq;
+        consumer->credit = a->state.credit;
+        if (consumer->credit.drain != 0)
+            list_push_back(&c->lq->draining, &consumer->in_draining);
+        selective_restore_groups(b, consumer);
+        selective_set_selector(b, consumer, a->selector);
+        for (uint32_t i = 0; i < a->exclusions.count; i++)
+            selective_exclude(b, consumer, &a->exclusions.ids[i]);
+    }
+    mark_sent(b, c, a);
+    continue_emitting(b, consumer);
+    isolation_restore(b, consumer);
+    consumer_update(b, consumer);
+    /* Dispatch later, because consumers that come earlier in the delivery order may
+     * still be reattaching. */
+    dispatch_soon(b, c->lq);
+}
+
+static bool
+restore_client(struct broker *b, struct leader_queue *lq, const struct reattach *a)
+{
+    const struct reattach_state *s = &a->state;
+    struct consumer *consumer = has_session(s) ? find_consumer(lq->queue, s) : NULL;
+    /* A copy-mode subscriber has missed any message that this leader broadcast before
+     * the subscriber was reattached. The only way to report that is to close its
+     * connection. */
+    bool has_missed =
+        s->role == ROLE_SUBSCRIBER && s->type == QUEUE_COPY && lq->has_copied;
+    if (has_missed || (has_session(s) && consumer == NULL))
+        return false;
+    struct client *c = client_new(b, lq, &a->rpc, s);
+    bool is_listening = c->role == ROLE_ADMIN && s->is_listening;
+    /* Check the credential again. The previous leader may have revoked it and failed
+     * before the client was closed. */
+    if (!authz_allow_link(b, client_credential(c), lq->queue->name, c->role,
+                          c->link_options) ||
+        (is_listening && !events_may_listen(b, c)) ||
+        (s->login_token.producer_generation != 0 &&
+         !producer_reattach(c, &s->login_token))) {
+        client_free(b, c);
+        return false;
+    }
+    client_open(c);
+    if (consumer != NULL)
+        attach_session(b, c, consumer, a);
+    if (is_browser(s)) {
+        browser_begin(b, c, a->selector, &s->browsed);
+        browser_set_credit(b, c, s->credit);
+    }
+    if (c->role == ROLE_ADMIN && s->push_secs > 0)
+        admin_subscribe(b, c, s->push_secs);
+    if (is_listening)
+        events_listen_again(b, c, s->last_event);
+    return true;
+}
+
+static void
+reattach(struct broker *b, struct reattach *attach)
+{
+    struct rpc_msg *rpc = &attach->rpc;
+    const struct queue *q = state_queue(b->state, attach->state.login_token.queue);
+    if (q != NULL && queue_is_fenced(q)) {
+        outbox_close_fenced(b, rpc->origin, rpc->conn, batch_required_for_read(b));
+        rpc_free(rpc);
+        return;
+    }
+    /* Only the registration of an AMQP connection has no queue. */
+    bool is_restored = attach->state.login_token.queue == 0
+                           ? connection_reattach(b, attach)
+                           : q != NULL &&
+                                 client_find(b, rpc->origin, rpc->conn) == NULL &&
+                                 restore_client(b, leader_queue_of(q), attach);
+    if (!is_restored)
+        outbox_close_unknown(b, rpc, batch_required_for_read(b));
+    rpc_free(rpc);
+}
+
+void
+broker_reattach(struct broker *b, struct reattach *attach)
+{
+    work_start(b, WORK_REQUESTS, "reattach");
+    work_charge(b, WORK_DECISION_STEPS + WORK_VISIT_STEPS * attach->sent_count);
+    reattach(b, attach);
+    work_stop(b);
+}
+
+void
+broker_await_gateways(struct broker *b, bool is_awaiting)
+{
+    b->is_awaiting_gateways = is_awaiting;
+    LIST_FOREACH (node, &b->state->queues)
+        sessions_await(b, leader_queue_of(CONTAINER_OF(node, struct queue, in_state)),
+                       is_awaiting);
+}
+
+/* Removes all clients of the gateway before it dispatches their requeued messages, so
+ * that these messages do not go to another client of the same gateway. Assumes that an
+ * AMQP link has received every message that was delivered to it. */
+void
+broker_close_origin(struct broker *b, uint16_t origin)
+{
+    reply_log_close_origin(b, origin);
+    parked_forget(b, origin, NULL);
+    connections_drop(b, &origin);
+    LIST_FOREACH (in_state, &b->state->queues) {
+        struct leader_queue *lq =
+            leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
+        polls_forget_origin(b, lq, origin);
+        LIST_FOREACH_SAFE (node, &lq->clients) {
+            struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+            if (c->origin != origin)
+                continue;
+            client_gone(b, c, c->is_link ? c->delivered : c->frames_sent);
+            dispatch_soon(b, lq);
+        }
+    }
+}
+
+void
+broker_pause_origin(struct broker *b, uint16_t origin, bool is_paused)
+{
+    origin_set_paused(b, origin, is_paused);
+    LIST_FOREACH (in_state, &b->state->queues) {
+        struct leader_queue *lq =
+            leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
+        polls_pause_origin(lq, origin, is_paused);
+        LIST_FOREACH (node, &lq->clients) {
+            struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+            if (c->origin != origin)
+                continue;
+            c->is_paused = is_paused;
+            if (c->consumer != NULL)
+                consumer_update(b, c->consumer);
+        }
+        if (!is_paused && leader_queue_has_demand(lq))
+            dispatch_soon(b, lq);
+    }
+}
+
+/* Only an AMQP link's message is marked as never sent. A WebSocket session may have
+ * received the same message on an earlier connection. */
+void
+broker_mark_undelivered(struct broker *b, const struct delivery *d)
+{
+    const struct client *c = client_find(b, d->rpc.origin, d->rpc.conn);
+    if (c == NULL || !c->is_link || c->consumer == NULL || d->is_presettled)
+        return;
+    struct message *m = queue_message(c->lq->queue, &d->id);
+    if (m != NULL && m->state == MESSAGE_UNACKED && m->consumer == c->consumer->session)
+        m->is_unseen = true;
+}

@@ -1,0 +1,170 @@
+/* Takes overdue messages away from their consumers. A timeout is logged as a RETURN record. The
+ * deadlines are not logged, because a new leader can derive them from the replicated state. */
+#include "broker/delivery/ack_timeout.h"
+
+#include "broker/admin/admin.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/internal.h"
+#include "broker/delivery/isolation.h"
+#include "broker/delivery/lease.h"
+#include "queue/message/message_history.h"
+
+/* The minimum time between two scans of a queue's sessions. */
+#define SCAN_INTERVAL_MS         50
+/* The suspension of a stalled consumer starts at the ack timeout and doubles with each
+ * stall, at most this many times. */
+#define SUSPENSION_DOUBLINGS_MAX 4
+
+static uint64_t
+timeout_ms(const struct leader_queue *lq)
+{
+    return 1000 * lq->queue->settings[SETTING_ACK_TIMEOUT_SECS];
+}
+
+void
+ack_timeouts_begin(struct broker *b, struct leader_queue *lq)
+{
+    uint64_t now_ms = b->clock.time_ms;
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
+         n = tree_next(n)) {
+        LIST_FOREACH (node,
+                      &CONTAINER_OF(n, struct session, in_session_order)->unacked) {
+            struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+            /* A message that is suspected of crashing consumers (broker/delivery/isolation.h)
+             * may have been sent long after its recorded delivery time, so its timeout
+             * starts now. */
+            uint64_t at_ms = isolation_is_suspect(m) ? 0 : msg_history_delivered_ms(m);
+            m->delivered_ms = at_ms == 0 ? now_ms : min_u64(at_ms, now_ms);
+        }
+    }
+    if (timeout_ms(lq) > 0 && lq->queue->counts.in_flight > 0)
+        timer_set(b, &lq->timers[TIMER_ACKS],
+                  now_ms + min_u64(timeout_ms(lq), LIMIT_FAILOVER_WAIT_MS));
+}
+
+void
+ack_timeouts_reschedule(struct broker *b, struct leader_queue *lq)
+{
+    if (timeout_ms(lq) > 0)
+        timer_set(b, &lq->timers[TIMER_ACKS], 0);
+    else
+        timer_cancel(b, &lq->timers[TIMER_ACKS]);
+}
+
+void
+ack_timeout_start(struct broker *b, struct leader_queue *lq)
+{
+    if (!timer_is_set(&lq->timers[TIMER_ACKS]))
+        timer_set(b, &lq->timers[TIMER_ACKS], b->clock.time_ms + timeout_ms(lq));
+}
+
+static bool
+has_working_consumer(const struct leader_queue *lq)
+{
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
+         n = tree_next(n)) {
+        const struct consumer *consumer =
+            consumer_of(CONTAINER_OF(n, struct session, in_session_order));
+        if (consumer->client != NULL && consumer->stalls == 0)
+            return true;
+    }
+    return false;
+}
+
+static void
+stall(struct broker *b, struct consumer *consumer)
+{
+    isolation_cancel(b, consumer);
+    consumer_unrestrict(b, consumer);
+    consumer_set_stalls(consumer, (uint8_t)min_u64(consumer->stalls + 1u,
+                                                   SUSPENSION_DOUBLINGS_MAX + 1));
+    if (consumer->client != NULL && has_working_consumer(consumer->lq))
+        consumer_restrict(b, consumer, RESTRICTION_SUSPENDED,
+                          b->clock.time_ms +
+                              (timeout_ms(consumer->lq) << (consumer->stalls - 1)));
+}
+
+void
+ack_timeout_end_stall(struct broker *b, struct consumer *consumer)
+{
+    consumer_set_stalls(consumer, 0);
+    if (consumer->restriction == RESTRICTION_SUSPENDED)
+        consumer_unrestrict(b, consumer);
+}
+
+/* Requeues or dead-letters an overdue message. Returns the batch that must commit
+ * before the consumer is notified. */
+static uint64_t
+requeue_overdue(struct broker *b, struct consumer *consumer, struct message *m)
+{
+    uint64_t now_ms = b->clock.time_ms;
+    bool is_working = consumer->settled_ms + timeout_ms(consumer->lq) / 2 > now_ms;
+    /* If the consumer's previous timeout came after the delivery of m, both messages
+     * were in flight together, even if m is now its only message. */
+    bool follows_timeout = consumer->timed_out_ms > m->delivered_ms;
+    consumer->timed_out_ms = now_ms;
+    if (!is_working && (consumer->stalls == 0 || !follows_timeout))
+        stall(b, consumer);
+    consumer_message_leaves(consumer, m);
+    if (m->is_unseen)
+        return requeue_in_place(b, m);
+    if (!is_working && isolation_applies_to(consumer))
+        return isolation_requeue_lost(
+            b, m, consumer->session->unacked_count == 1 && !follows_timeout,
+            MSG_HISTORY_TIMED_OUT);
+    return requeue_failed(
+        b, m, consumer->policy->counts_timeouts ? RETURN_RETRY : RETURN_RELEASED,
+        MSG_HISTORY_TIMED_OUT);
+}
+
+static void
+time_out(struct broker *b, struct consumer *consumer, struct message *m)
+{
+    struct client *receiver = admin_find_receiver(m);
+    struct uuid id = m->id;
+    /* No log record orders the deliveries of a durability-0 message. The delivery that
+     * has timed out may still be waiting for a commit, so the redelivery must wait for
+     * the same batch. */
+    if (m->fields.durability == 0 && receiver != NULL &&
+        receiver->last_required_batch > b->volatile_batch)
+        b->volatile_batch = receiver->last_required_batch;
+    uint64_t required_batch = requeue_overdue(b, consumer, m);
+    if (receiver != NULL)
+        admin_notify(b, receiver, &id, REVOKED_TIMED_OUT, required_batch);
+    consumer_move_back(consumer);
+    work_charge(b, WORK_DECISION_STEPS);
+}
+
+/* Handles the consumer's overdue messages. Returns the deadline of the first remaining one, or
+ * UINT64_MAX if it has none. */
+static uint64_t
+expire_consumer(struct broker *b, struct consumer *consumer)
+{
+    struct list_node *first;
+    while ((first = list_first(&consumer->session->unacked)) != NULL) {
+        struct message *m = CONTAINER_OF(first, struct message, in_unacked);
+        uint64_t deadline_ms = m->delivered_ms + timeout_ms(consumer->lq);
+        if (deadline_ms > b->clock.time_ms || !work_may_continue(b))
+            return deadline_ms;
+        time_out(b, consumer, m);
+        consumer_update(b, consumer);
+    }
+    return UINT64_MAX;
+}
+
+void
+ack_timeouts_expire(struct broker *b, struct leader_queue *lq)
+{
+    uint64_t now_ms = b->clock.time_ms;
+    uint64_t next_ms = UINT64_MAX;
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
+         n = tree_next(n))
+        next_ms = min_u64(
+            next_ms, expire_consumer(b, consumer_of(CONTAINER_OF(n, struct session,
+                                                                 in_session_order))));
+    work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
+    if (next_ms > now_ms && next_ms < now_ms + SCAN_INTERVAL_MS)
+        next_ms = now_ms + SCAN_INTERVAL_MS;
+    if (next_ms != UINT64_MAX)
+        timer_set(b, &lq->timers[TIMER_ACKS], next_ms);
+}

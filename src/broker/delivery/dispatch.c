@@ -1,0 +1,547 @@
+/* Assigns messages to consumers and emits them, which means that their deliveries are
+ * queued for the connection. An assigned message joins the consumer's unacked list, in
+ * which consumer->next_emit is the first message that is not emitted yet. A consumer
+ * gets no new assignment until all of its messages are emitted. */
+#include "broker/delivery/dispatch.h"
+
+#include "base/mem.h"
+#include "broker/delivery/ack_timeout.h"
+#include "broker/api/api.h"
+#include "broker/delivery/browser.h"
+#include "broker/client/client.h"
+#include "broker/delivery/delay.h"
+#include "broker/delivery/expiry.h"
+#include "broker/internal.h"
+#include "broker/delivery/isolation.h"
+#include "broker/admin/message_history.h"
+#include "broker/outbox.h"
+#include "broker/delivery/settle.h"
+#include "queue/message/keys.h"
+#include "queue/message/message_history.h"
+#include "queue/message/waiting.h"
+
+#include <assert.h>
+
+struct delivery *
+delivery_new(const struct client *c,
+             struct blob *body,
+             const struct message_fields *fields)
+{
+    struct delivery *d = mem_alloc(sizeof *d);
+    *d = (struct delivery){
+        .rpc.conn = c->id,
+        .rpc.origin = c->origin,
+        .rpc.kind = RPC_DELIVERY,
+        .body = blob_get(body),
+        .fields = *fields,
+        .charge_bytes = body->size + DELIVERY_EXTRA_BYTES,
+    };
+    return d;
+}
+
+void
+client_deliver(struct broker *b,
+               struct client *c,
+               struct delivery *d,
+               uint64_t required_batch)
+{
+    c->delivered++;
+    c->charged += d->charge_bytes;
+    outbox_post(b, c, &d->rpc, required_batch);
+}
+
+static uint64_t
+unsent_bytes(const struct client *c)
+{
+    return c->charged > c->sent ? c->charged - c->sent : 0;
+}
+
+static bool
+may_emit(const struct client *c)
+{
+    uint64_t unsent = unsent_bytes(c);
+    uint64_t max = c->policy->uses_credit
+                       ? LIMIT_LINK_UNSENT_BYTES
+                       : c->lq->queue->settings[SETTING_MAX_WRITE_QUEUE_BYTES] / 2;
+    return c->phase == CLIENT_OPEN && (unsent == 0 || unsent < max);
+}
+
+/* Returns true if a redelivery of m should include the delivery count, a field that the
+ * base protocol (holdfast-protocol(7)) does not have. The count is included only if m
+ * or its queue uses a feature beyond that protocol, such as leases or max-deliveries.
+ * It is omitted if m was requeued only because its consumer's session ended. */
+static bool
+counts_deliveries(const struct message *m)
+{
+    if (m->was_retried || m->delivery.lease > 0 || m->delivery.source_queue != 0 ||
+        m->queue->settings[SETTING_MAX_DELIVERIES] > 0)
+        return true;
+    for (unsigned i = 0; m->history != NULL && i < m->history->count; i++) {
+        uint8_t kind = m->history->events[i].kind;
+        if (kind == MSG_HISTORY_RELEASED || kind == MSG_HISTORY_DETACHED ||
+            kind == MSG_HISTORY_TIMED_OUT)
+            return true;
+    }
+    return false;
+}
+
+struct delivery *
+delivery_of(const struct client *c, const struct message *m)
+{
+    struct delivery *d = delivery_new(c, m->body, &m->fields);
+    d->id = m->id;
+    d->has_id = true;
+    if (c->policy->shows_delivery_count || (m->deliveries > 1 && counts_deliveries(m)))
+        d->deliveries = m->deliveries;
+    /* m->history is allocated when m first returns to the queue, so it shows that an
+     * earlier consumer has received m. */
+    d->was_acquired = m->history != NULL && c->policy->shows_acquired;
+    if (m->delivery.source_queue == 0)
+        return d;
+    struct dead_delivery *dead = mem_realloc(d, sizeof *dead);
+    dead->delivery.has_dead_letter = true;
+    dead->dead_letter = message_dead_letter_info(m);
+    return &dead->delivery;
+}
+
+/* Queues the delivery of m for the consumer's connection. A durable message is sent
+ * once its ASSIGN record is committed. A durability-0 message has no such record, and
+ * waits only for the commit of b->volatile_batch. */
+static void
+emit(struct broker *b, struct consumer *consumer, struct message *m)
+{
+    struct client *c = consumer->client;
+    client_deliver(b, c, delivery_of(c, m),
+                   m->fields.durability > 0 ? consumer->assign_batch
+                                            : b->volatile_batch);
+    m->sent_seq = c->delivered;
+    m->is_unseen = false;
+}
+
+static struct message *
+next_in_flight(const struct consumer *consumer, const struct message *m)
+{
+    struct list_node *next = m->in_unacked.next;
+    if (next == &consumer->session->unacked.head)
+        return NULL;
+    return CONTAINER_OF(next, struct message, in_unacked);
+}
+
+static void
+emit_all(struct broker *b, struct consumer *consumer)
+{
+    while (consumer->next_emit != NULL && may_emit(consumer->client) &&
+           consumer->restriction != RESTRICTION_DRAINING) {
+        struct message *m = consumer->next_emit;
+        consumer->next_emit = next_in_flight(consumer, m);
+        if (consumer->is_replay || !m->was_sent)
+            emit(b, consumer, m);
+    }
+    if (consumer->next_emit == NULL)
+        consumer->is_replay = false;
+}
+
+/* Returns true if a connected consumer has capacity and credit for another message,
+ * regardless of its unsent bytes. */
+static bool
+wants_more(const struct consumer *consumer)
+{
+    const struct session *x = consumer->session;
+    if (consumer->restriction != RESTRICTION_NONE ||
+        (consumer->stalls > 0 && x->unacked_count > 0))
+        return false;
+    return x->unacked_count < x->capacity &&
+           (!consumer->policy->uses_credit ||
+            consumer->client->delivered < consumer->credit.limit);
+}
+
+bool
+consumer_is_ready(const struct consumer *consumer)
+{
+    return consumer->client != NULL && !consumer->client->is_paused &&
+           consumer->next_emit == NULL && wants_more(consumer) &&
+           may_emit(consumer->client);
+}
+
+void
+client_report_drained(struct broker *b, struct client *c, uint64_t drain, unsigned code)
+{
+    struct drained *drained = mem_alloc(sizeof *drained);
+    *drained =
+        (struct drained){{.conn = c->id, .kind = RPC_DRAINED}, drain, (uint16_t)code};
+    outbox_post(b, c, &drained->rpc, batch_required_for_read(b));
+}
+
+/* Completes an AMQP drain and discards the remaining credit. */
+static void
+end_drain(struct broker *b, struct consumer *consumer)
+{
+    client_report_drained(b, consumer->client, consumer->credit.drain, 0);
+    consumer->credit = (struct credit_fields){0, 0};
+    list_remove(&consumer->in_draining);
+}
+
+void
+consumer_update(struct broker *b, struct consumer *consumer)
+{
+    if (consumer->restriction == RESTRICTION_DRAINING ||
+        consumer->restriction == RESTRICTION_SOLO)
+        isolation_update(b, consumer);
+    if (consumer->client != NULL)
+        emit_all(b, consumer);
+    if (list_is_linked(&consumer->in_draining) && !wants_more(consumer))
+        end_drain(b, consumer);
+    bool has_capacity = consumer_is_ready(consumer);
+    if (consumer->selective != NULL) {
+        selective_update(b, consumer, has_capacity);
+        return;
+    }
+    if (has_capacity == tree_is_linked(&consumer->in_ready))
+        return;
+    if (has_capacity)
+        tree_insert(&consumer->lq->ready_consumers, &consumer->in_ready);
+    else
+        tree_remove(&consumer->lq->ready_consumers, &consumer->in_ready);
+}
+
+/* Removes the consumer from the ready consumers, so that the values by which they are sorted can
+ * change. The caller must call consumer_update(). */
+static void
+unlink_ready(struct consumer *consumer)
+{
+    if (tree_is_linked(&consumer->in_ready))
+        tree_remove(&consumer->lq->ready_consumers, &consumer->in_ready);
+}
+
+void
+consumer_set_stalls(struct consumer *consumer, uint8_t stalls)
+{
+    unlink_ready(consumer);
+    consumer->stalls = stalls;
+}
+
+static void
+start_ack_timeout(struct broker *b, struct leader_queue *lq, struct message *m)
+{
+    m->delivered_ms = b->clock.time_ms;
+    if (lq->queue->settings[SETTING_ACK_TIMEOUT_SECS] > 0)
+        ack_timeout_start(b, lq);
+}
+
+void
+consumer_unrestrict(struct broker *b, struct consumer *consumer)
+{
+    /* A message that is suspected of crashing consumers may have been waiting, unsent,
+     * for this consumer to settle its other messages (broker/delivery/isolation.h). Such a
+     * message can be sent now, so its ack timeout starts now. */
+    if (consumer->restriction == RESTRICTION_DRAINING && consumer->next_emit != NULL)
+        start_ack_timeout(b, consumer->lq, consumer->next_emit);
+    consumer->restriction = RESTRICTION_NONE;
+    timer_cancel(b, &consumer->restriction_end);
+}
+
+void
+consumer_restrict(struct broker *b,
+                  struct consumer *consumer,
+                  enum restriction restriction,
+                  uint64_t until_ms)
+{
+    consumer_unrestrict(b, consumer);
+    consumer->restriction = restriction;
+    timer_set(b, &consumer->restriction_end, until_ms);
+}
+
+void
+consumer_restriction_expired(struct broker *b, struct consumer *consumer)
+{
+    consumer_unrestrict(b, consumer);
+    consumer_update(b, consumer);
+    dispatch(b, consumer->lq);
+}
+
+void
+consumer_move_back(struct consumer *consumer)
+{
+    unlink_ready(consumer);
+    consumer->round_robin_seq = ++consumer->lq->round_robin_seq;
+}
+
+void
+dispatch_pause(struct broker *b, struct leader_queue *lq)
+{
+    work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
+         n = tree_next(n)) {
+        struct consumer *consumer =
+            consumer_of(CONTAINER_OF(n, struct session, in_session_order));
+        isolation_cancel(b, consumer);
+        consumer_update(b, consumer);
+    }
+}
+
+void
+dispatch_settings_changed(struct broker *b, struct leader_queue *lq)
+{
+    if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN)
+        return;
+    work_charge(b, WORK_VISIT_STEPS * lq->queue->session_order.count);
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
+         n = tree_next(n)) {
+        struct consumer *consumer =
+            consumer_of(CONTAINER_OF(n, struct session, in_session_order));
+        if (consumer->policy->takes_turns || consumer->round_robin_seq == 0)
+            continue;
+        unlink_ready(consumer);
+        consumer->round_robin_seq = 0;
+        consumer_update(b, consumer);
+    }
+}
+
+void
+consumer_message_leaves(struct consumer *consumer, struct message *m)
+{
+    assert(m->consumer == consumer->session);
+    if (consumer->next_emit == m)
+        consumer->next_emit = next_in_flight(consumer, m);
+}
+
+static void
+assign(struct broker *b,
+       struct leader_queue *lq,
+       struct message *m,
+       struct consumer *consumer)
+{
+    struct session *x = consumer->session;
+    delay_message_leaves(lq, m);
+    if (m->fields.durability > 0) {
+        uint64_t timestamp_ms = batch_begin(b, false);
+        message_assign(b->state, m, x, timestamp_ms);
+        struct record_message fields = {.id = m->id, .session = x->number};
+        batch_add_message(b, lq, RECORD_ASSIGN, &fields);
+        consumer->assign_batch = batch_open_number(b);
+    } else {
+        message_assign(b->state, m, x, b->clock.time_ms);
+        if (!x->has_received) {
+            batch_begin(b, false);
+            session_received(b->state, x);
+            struct record_session fields = {.session = x->number};
+            batch_add_session(b, lq, RECORD_SESSION_RECEIVED, &fields);
+        }
+    }
+    m->is_unseen = true;
+    m->awaits_target = false;
+    start_ack_timeout(b, lq, m);
+    lq->queue->totals.delivered++;
+    lq->queue->totals.redelivered += m->deliveries > 1;
+    /* A consumer is ready only when it has no unsent messages. */
+    assert(consumer->next_emit == NULL);
+    consumer->next_emit = m;
+    consumer_update(b, consumer);
+}
+
+/* Delivers m at most once, by removing it from the queue in the same step. The delivery
+ * is sent only when no later leader can deliver the message again. */
+static void
+deliver_presettled(struct broker *b,
+                   struct leader_queue *lq,
+                   struct message *m,
+                   struct consumer *consumer)
+{
+    struct delivery *d = delivery_of(consumer->client, m);
+    lq->queue->totals.delivered++;
+    lq->queue->totals.redelivered += d->deliveries++ > 0;
+    d->is_presettled = true;
+    d->rpc.seq = (uint32_t)(consumer->client->delivered + 1);
+    delay_message_leaves(lq, m);
+    struct current_request outer = reply_log_begin(b, &d->rpc, false);
+    if (m->fields.durability > 0)
+        reply_log_add_presettled(b, consumer->client, d);
+    client_deliver(b, consumer->client, d, settle_message(b, lq, m, true));
+    reply_log_end(b, outer);
+    client_set_presettled_bytes(b, consumer->client, unsent_bytes(consumer->client));
+    consumer_update(b, consumer);
+}
+
+/* Delivers m to the consumer whose turn it is. If m is suspected of crashing consumers, a less busy
+ * consumer may get it instead. */
+static void
+deliver_to(struct broker *b, struct consumer *consumer, struct message *m)
+{
+    struct leader_queue *lq = consumer->lq;
+    lq->prefers_polls = true;
+    if (m->delivery.shared_losses > 0 || m->delivery.solo_losses > 0)
+        consumer = isolation_select(b, consumer, m);
+    if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN ||
+        (consumer->policy->takes_turns &&
+         lq->ready_consumers.count + lq->ready_selective > 1))
+        consumer_move_back(consumer);
+    if (consumer->is_presettled)
+        deliver_presettled(b, lq, m, consumer);
+    else
+        assign(b, lq, m, consumer);
+}
+
+/* Returns the consumer that gets the first message of the queue, or NULL if a long poll gets it.
+ * The two kinds alternate. */
+static struct consumer *
+first_consumer(const struct leader_queue *lq)
+{
+    struct tree_node *first = tree_first(&lq->ready_consumers);
+    if (first == NULL || (lq->prefers_polls && !list_is_empty(&lq->polls)))
+        return NULL;
+    return CONTAINER_OF(first, struct consumer, in_ready);
+}
+
+/* Offers m, the first message of the queue, to a consumer or a long poll. */
+static void
+deliver_first(struct broker *b, struct leader_queue *lq, struct message *m)
+{
+    struct consumer *consumer = first_consumer(lq);
+    if (consumer == NULL) {
+        lq->prefers_polls = false;
+        polls_serve(b, lq);
+    } else if (m->fields.key_size > 0 && selective_needs_group(consumer, m)) {
+        /* Another link may own the message group of m. From now on, this link must
+         * search for messages that it may receive (broker/delivery/selective.h). */
+        selective_begin(consumer);
+        consumer_update(b, consumer);
+    } else {
+        deliver_to(b, consumer, m);
+    }
+}
+
+/* Returns true if it is the turn of `searcher`, a consumer that accepts only some
+ * messages (broker/delivery/selective.h). Returns false if a consumer or long poll that accepts
+ * any message must be served first. */
+static bool
+goes_first(const struct consumer *searcher)
+{
+    const struct consumer *other = first_consumer(searcher->lq);
+    if (other == NULL)
+        return !searcher->lq->prefers_polls;
+    return other->stalls > 0 || searcher->round_robin_seq < other->round_robin_seq;
+}
+
+/* Delivers messages while consumers can accept them. Returns false if it has stopped
+ * because the turn has ended, or because the open batch is full. */
+static bool
+deliver_all(struct broker *b, struct leader_queue *lq)
+{
+    while (leader_queue_has_demand(lq)) {
+        struct message *m = leader_queue_accepts_any(lq)
+                                ? waiting_ready(lq->queue, b->clock.time_ms)
+                                : NULL;
+        struct consumer *searcher =
+            lq->ready_selective > 0 ? selective_next(b, lq) : NULL;
+        if (m == NULL && searcher == NULL)
+            return !keys_search_is_interrupted(lq->queue) ||
+                   !leader_queue_accepts_any(lq);
+        if (!work_may_continue(b) || batch_is_overdue(b))
+            return false;
+        if (searcher != NULL && m != NULL && !goes_first(searcher))
+            searcher = NULL;
+        if (searcher != NULL && (m = selective_search(b, searcher)) == NULL)
+            continue;
+        work_charge(b, WORK_DECISION_STEPS);
+        if (expiry_is_undeliverable(m, b->clock.time_ms))
+            expiry_remove_undeliverable(b, lq, m);
+        else if (searcher != NULL)
+            deliver_to(b, searcher, m);
+        else
+            deliver_first(b, lq, m);
+    }
+    return true;
+}
+
+static bool
+has_nothing_to_deliver(const struct broker *b, const struct leader_queue *lq)
+{
+    return !queue_delivers(lq->queue) ||
+           (waiting_ready(lq->queue, b->clock.time_ms) == NULL &&
+            !page_in_is_expected(b, lq));
+}
+
+/* Completes the drain request of each AMQP link for which the queue has no more
+ * messages. */
+static void
+end_drains(struct broker *b, struct leader_queue *lq)
+{
+    bool is_empty = has_nothing_to_deliver(b, lq);
+    if (!is_empty && (!selective_is_starved(lq) || page_in_may_look_further(b, lq)))
+        return;
+    LIST_FOREACH_SAFE (node, &lq->draining) {
+        struct consumer *consumer = CONTAINER_OF(node, struct consumer, in_draining);
+        work_charge(b, WORK_VISIT_STEPS);
+        if (!is_empty && (consumer->selective == NULL || !selective_is_idle(consumer)))
+            continue;
+        end_drain(b, consumer);
+        consumer_update(b, consumer);
+    }
+}
+
+void
+dispatch(struct broker *b, struct leader_queue *lq)
+{
+    if (expiry_is_due(b, lq)) {
+        expiry_hurry(b, lq);
+        return;
+    }
+    bool is_complete = deliver_all(b, lq);
+    if (lq->queue->counts.paged > 0)
+        page_in_on_demand(b, lq);
+    if (list_is_linked(&lq->in_dirty))
+        list_remove(&lq->in_dirty);
+    if (!is_complete)
+        timer_set_due(b, &lq->timers[TIMER_DISPATCH]);
+    else if (!list_is_empty(&lq->draining))
+        end_drains(b, lq);
+}
+
+void
+dispatch_soon(struct broker *b, struct leader_queue *lq)
+{
+    if (!list_is_linked(&lq->in_dirty) && !timer_is_set(&lq->timers[TIMER_DISPATCH]))
+        list_push_back(&b->dirty, &lq->in_dirty);
+}
+
+void
+dispatch_dirty(struct broker *b)
+{
+    struct list_node *node;
+    while (work_may_continue(b) && (node = list_pop_front(&b->dirty)) != NULL)
+        dispatch(b, CONTAINER_OF(node, struct leader_queue, in_dirty));
+}
+
+void
+dispatch_schedule_dirty(struct broker *b)
+{
+    struct list_node *node;
+    while ((node = list_pop_front(&b->dirty)) != NULL)
+        timer_set_due(
+            b,
+            &CONTAINER_OF(node, struct leader_queue, in_dirty)->timers[TIMER_DISPATCH]);
+}
+
+bool
+dispatch_is_scheduled(const struct broker *b, const struct leader_queue *lq)
+{
+    return list_is_linked(&lq->in_dirty) || timer_is_set(&lq->timers[TIMER_DISPATCH]) ||
+           timer_is_due(b, &lq->timers[TIMER_DELAY]) || expiry_is_due(b, lq);
+}
+
+void
+client_progress(struct broker *b, struct client *c, const struct signal *signal)
+{
+    if (signal->bytes_sent > c->sent)
+        c->sent = signal->bytes_sent;
+    if (signal->frames_sent > c->frames_sent)
+        c->frames_sent = signal->frames_sent;
+    if (c->browser != NULL)
+        browser_step(b, c);
+    if (c->consumer == NULL)
+        return;
+    if (c->consumer->is_presettled)
+        client_set_presettled_bytes(b, c, unsent_bytes(c));
+    consumer_update(b, c->consumer);
+    dispatch(b, c->lq);
+}

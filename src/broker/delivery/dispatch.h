@@ -1,0 +1,105 @@
+/* Assigns messages to consumers and sends them to their connections.
+ *
+ * The first ready message goes to the first consumer with capacity. An AMQP link then moves
+ * behind the other consumers, as does every consumer if dispatch is round-robin. A consumer that
+ * cannot accept every message instead searches for one when it is its turn (broker/delivery/selective.h). The number of
+ * assignments per iteration is limited, and the remainder waits for the next
+ * iteration. An assigned message is sent (emitted) while the connection's unsent
+ * bytes are below half of its write queue limit. An empty write queue accepts one
+ * message of any size. */
+#ifndef HF_BROKER_DISPATCH_H
+#define HF_BROKER_DISPATCH_H
+
+#include "queue/state.h"
+#include "rpc/rpc.h"
+
+struct broker;
+struct client;
+struct leader_queue;
+struct consumer;
+
+/* The reason for which a connected consumer temporarily gets no new messages. */
+enum restriction {
+    RESTRICTION_NONE,
+    /* A message that is suspected of crashing consumers is assigned to this consumer.
+     * It is not sent until the consumer has settled its other messages
+     * (broker/delivery/isolation.h). */
+    RESTRICTION_DRAINING,
+    /* The consumer's only message is suspected of crashing consumers. */
+    RESTRICTION_SOLO,
+    RESTRICTION_SUSPENDED, /* The consumer has stalled (broker/delivery/ack_timeout.h). */
+};
+
+/* Assigns ready messages to consumers and long polls, and schedules another call if
+ * the current turn (broker/work.h) ends first. */
+void dispatch(struct broker *b, struct leader_queue *lq);
+/* Marks the queue as dirty, so that dispatch() is called after the current change is complete. */
+void dispatch_soon(struct broker *b, struct leader_queue *lq);
+/* Dispatches dirty queues until the current turn ends. A request calls this, so that its deliveries
+ * share its commit. */
+void dispatch_dirty(struct broker *b);
+/* Leaves the dispatch of all dirty queues to their timers, which run in turn by tenant. */
+void dispatch_schedule_dirty(struct broker *b);
+/* Returns true if dispatch() will be called for the queue without any further event. */
+bool dispatch_is_scheduled(const struct broker *b, const struct leader_queue *lq);
+/* Sends the consumer's assigned messages as far as its write queue allows, and adds it
+ * to or removes it from the queue's ready_consumers. Call it after a change to its
+ * capacity, unacked messages, unsent bytes or connection. */
+void consumer_update(struct broker *b, struct consumer *consumer);
+/* Moves the consumer behind the other consumers in the order in which they are served. The
+ * caller must call consumer_update(). */
+void consumer_move_back(struct consumer *consumer);
+/* Sets the number of the consumer's stalls (broker/delivery/ack_timeout.h). The caller must call
+ * consumer_update(). */
+void consumer_set_stalls(struct consumer *consumer, uint8_t stalls);
+/* Stops new assignments to a connected consumer until the cluster time until_ms, and replaces
+ * any earlier restriction. The caller must call consumer_update(). */
+void consumer_restrict(struct broker *b,
+                       struct consumer *consumer,
+                       enum restriction restriction,
+                       uint64_t until_ms);
+/* Ends the consumer's restriction, if it has one. The caller must call consumer_update(). */
+void consumer_unrestrict(struct broker *b, struct consumer *consumer);
+/* Ends a restriction whose time is over, and dispatches the consumer's queue. */
+void consumer_restriction_expired(struct broker *b, struct consumer *consumer);
+/* Returns to the ready queue each unsent message that is suspected of crashing
+ * consumers and waits for its consumer to settle other messages (broker/delivery/isolation.h).
+ * Call it when the queue is paused, so that those messages are not sent. */
+void dispatch_pause(struct broker *b, struct leader_queue *lq);
+/* Restores the login order of WebSocket consumers unless the queue's dispatch is round-robin.
+ * Call it after the queue's settings have changed. */
+void dispatch_settings_changed(struct broker *b, struct leader_queue *lq);
+/* Returns true if the consumer can accept a message now. */
+bool consumer_is_ready(const struct consumer *consumer);
+/* If m is the next message to be sent to the consumer (consumer->next_emit), makes the
+ * following unacked message the next one. Call it before m leaves the consumer's
+ * unacked list. */
+void consumer_message_leaves(struct consumer *consumer, struct message *m);
+/* Handles an RPC_PROGRESS signal, in which a network thread reports how many deliveries
+ * and bytes it has sent to the client. Delivers more messages if that has freed space
+ * in the write queue. `signal` is borrowed. */
+void client_progress(struct broker *b, struct client *c, const struct signal *signal);
+/* Posts a delivery and adds its size to the connection's unsent bytes. Takes ownership
+ * of d. */
+void client_deliver(struct broker *b,
+                    struct client *c,
+                    struct delivery *d,
+                    uint64_t required_batch);
+/* Creates a delivery for c, without a message id. The delivery gets its own reference
+ * to `body`, which must also contain the message key and attributes that `fields`
+ * describes. */
+struct delivery *delivery_new(const struct client *c,
+                              struct blob *body,
+                              const struct message_fields *fields);
+
+/* Returns a new delivery of m to the client, which the caller must pass to client_deliver(). */
+struct delivery *delivery_of(const struct client *c, const struct message *m);
+
+/* Sends RPC_DRAINED to an AMQP link after its earlier deliveries. See struct drained for the
+ * arguments. */
+void client_report_drained(struct broker *b,
+                           struct client *c,
+                           uint64_t drain,
+                           unsigned code);
+
+#endif

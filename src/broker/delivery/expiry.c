@@ -1,0 +1,325 @@
+/* Removes expired data in bounded steps with small records. */
+#include "broker/delivery/expiry.h"
+
+#include "base/limits.h"
+#include "broker/admin/admin.h"
+#include "broker/api/attempts.h"
+#include "broker/admin/audit.h"
+#include "broker/backlog/backlog_expiry.h"
+#include "broker/delivery/delay.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/topic/fanout.h"
+#include "broker/internal.h"
+#include "broker/leader_queue.h"
+#include "broker/delivery/lease.h"
+#include "broker/admin/operate.h"
+#include "queue/message/bulk.h"
+#include "queue/message/dedup.h"
+#include "queue/metadata_fields.h"
+#include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
+
+#include <assert.h>
+
+#define EXPIRY_EVERY_MS 20000
+#define REMOVAL_STEPS   (2 * WORK_DECISION_STEPS)
+
+static void
+forget(struct broker *b, struct leader_queue *lq, uint32_t count)
+{
+    struct record record;
+    record.type = RECORD_DEDUPS_FORGET;
+    record.queue = lq->queue->number;
+    record.count = count;
+    batch_begin(b, false);
+    dedups_forget(b->state, lq->queue, count);
+    batch_add(b, lq, &record);
+}
+
+bool
+expiry_forget(struct broker *b, struct leader_queue *lq, const struct uuid *last)
+{
+    uint32_t count = dedups_until(lq->queue, last, LIMIT_BULK_MESSAGES);
+    if (count > 0)
+        forget(b, lq, count);
+    return count < LIMIT_BULK_MESSAGES;
+}
+
+/* The first step is delayed by an amount derived from the queue id, so that the queues
+ * do not all run their expiry steps at the same time. */
+void
+expiry_schedule(struct broker *b, struct leader_queue *lq)
+{
+    uint64_t apart_ms = lq->queue->number * UINT64_C(7919) % EXPIRY_EVERY_MS;
+    timer_set(b, &lq->timers[TIMER_EXPIRY], b->clock.time_ms + 1 + apart_ms);
+}
+
+/* --- Messages --- */
+
+/* Returns the time before which data has expired under a retention setting, or 0 if
+ * nothing has. */
+static uint64_t
+before_ms(const struct broker *b, const struct queue *q, enum setting_id retention)
+{
+    uint64_t keep_ms = 1000 * q->settings[retention];
+    return keep_ms == 0 || keep_ms >= b->clock.time_ms ? 0 : b->clock.time_ms - keep_ms;
+}
+
+/* Returns true if the message at the tree node n, which may be NULL, is past its
+ * retention and can be removed as part of an id range.
+ *
+ * Ids follow the order of acceptance, so the expired messages come first and one record
+ * can remove them all. That range ends at a message whose retention was restarted by a
+ * redrive. That message and the later ones expire individually. */
+static bool
+is_for_bulk(const struct tree_node *n, uint64_t accepted_before_ms)
+{
+    const struct message *m =
+        n == NULL ? NULL : CONTAINER_OF(n, struct message, in_ids);
+    return m != NULL && m->fields.received_ms < accepted_before_ms &&
+           m->delivery.renewed_secs == 0;
+}
+
+bool
+expiry_is_due(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    return q->settings[SETTING_RETENTION_SECS] != 0 &&
+           is_for_bulk(tree_first(&q->messages),
+                       before_ms(b, q, SETTING_RETENTION_SECS));
+}
+
+void
+expiry_hurry(struct broker *b, struct leader_queue *lq)
+{
+    timer_set(b, &lq->timers[TIMER_EXPIRY], b->clock.time_ms);
+}
+
+/* Runs one bulk expiry step. Returns true if nothing remains. */
+static bool
+expire(struct broker *b, struct leader_queue *lq, struct bulk *bulk)
+{
+    struct bulk_result result;
+    bulk->is_expiry = true;
+    enum status status = bulk_execute(b, lq, bulk, false, &result);
+    /* Expiry cannot fail, because it is allowed even on a full disk. */
+    assert(status == ST_OK);
+    (void)status;
+    return !result.has_more;
+}
+
+static bool
+expire_alive(struct broker *b, struct leader_queue *lq)
+{
+    if (!expiry_is_due(b, lq))
+        return true;
+    uint64_t old_ms = before_ms(b, lq->queue, SETTING_RETENTION_SECS);
+    struct bulk bulk = {.states = BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT};
+    const struct tree_node *n = tree_first(&lq->queue->messages);
+    for (; bulk.max < LIMIT_BULK_MESSAGES && is_for_bulk(n, old_ms); n = tree_next(n))
+        bulk.max++;
+    expire(b, lq, &bulk);
+    return !expiry_is_due(b, lq);
+}
+
+/* Continues the scan for expired dead letters after the id lq->dead_seen, and advances
+ * that id past the messages that have not expired. Returns the first message that was
+ * dead-lettered before dead_before_ms, or NULL if there is none among the next
+ * LIMIT_BULK_MESSAGES. Sets *ret_is_done to true if no later message can match. */
+static const struct message *
+next_dead(const struct broker *b,
+          struct leader_queue *lq,
+          uint64_t dead_before_ms,
+          bool *ret_is_done)
+{
+    const struct queue *q = lq->queue;
+    struct tree_node *n = message_ids_lower(&q->dead, &lq->dead_seen, true);
+    *ret_is_done = false;
+    for (int scanned = 0; scanned < LIMIT_BULK_MESSAGES; scanned++, n = tree_next(n)) {
+        const struct message *m =
+            n == NULL ? NULL : CONTAINER_OF(n, struct message, in_ids);
+        /* The scan can stop at the first message that was accepted at or after the
+         * cutoff, because it and all later messages were also dead-lettered after
+         * it. */
+        *ret_is_done = m == NULL || uuid7_ms(&m->id) >= dead_before_ms;
+        if (*ret_is_done)
+            return NULL;
+        if (m->dead_ms < dead_before_ms)
+            return m;
+        lq->dead_seen = m->id;
+        work_charge(b, WORK_VISIT_STEPS);
+    }
+    return NULL;
+}
+
+static bool
+expire_dead(struct broker *b, struct leader_queue *lq)
+{
+    bool is_done;
+    struct bulk bulk = {
+        .states = BULK_STATE_DEAD,
+        .has_after = true,
+        .before_ms = before_ms(b, lq->queue, SETTING_DLQ_RETENTION_SECS),
+    };
+    if (bulk.before_ms == 0)
+        return true;
+    const struct message *m = next_dead(b, lq, bulk.before_ms, &is_done);
+    bulk.after = lq->dead_seen;
+    if (m != NULL)
+        is_done = expire(b, lq, &bulk);
+    if (is_done)
+        lq->dead_seen = (struct uuid){{0}};
+    return is_done;
+}
+
+/* --- Individual expiry: per-message TTLs, and retention after a redrive --- */
+
+void
+expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m)
+{
+    work_charge(b, REMOVAL_STEPS);
+    admin_revoke(b, lq, m, REMOVED_EXPIRED);
+    notifications_schedule(b, lq);
+    /* The removal may allow another delivery: the next message with the same message
+     * key, or another message for the consumer that had this one. */
+    dispatch_soon(b, lq);
+}
+
+/* Dead-letters or discards a waiting message that has used up its deliveries. */
+static void
+exhaust(struct broker *b, struct leader_queue *lq, struct message *m)
+{
+    work_charge(b, REMOVAL_STEPS);
+    delay_message_leaves(lq, m);
+    dispatch_soon(b, lq);
+    if (m->fields.durability == 0) {
+        message_remove(b->state, m, REMOVED_DISCARDED);
+        return;
+    }
+    struct requeue how = requeue_begin(b, lq->queue, batch_begin(b, false));
+    struct record_message fields = {
+        .id = m->id, .dead_order = how.dead_order, .cause = MOVE_EXHAUSTED};
+    message_dead_letter(b->state, m, DEAD_ATTEMPTS, &how);
+    batch_add_message(b, lq, RECORD_MOVE_TO_DLQ, &fields);
+}
+
+void
+expiry_remove_undeliverable(struct broker *b,
+                            struct leader_queue *lq,
+                            struct message *m)
+{
+    if (message_is_expired(m, b->clock.time_ms))
+        expiry_remove(b, lq, m);
+    else
+        exhaust(b, lq, m);
+}
+
+/* A receive request can remove undeliverable messages for a whole turn before its
+ * reply, and all of their records must fit in one log entry. */
+BATCH_ASSERT_BOUNDED(WORK_TURN_STEPS / REMOVAL_STEPS + 1, 0);
+
+struct message *
+expiry_next_ready(struct broker *b, struct leader_queue *lq, const struct message *last)
+{
+    do {
+        struct message *m = waiting_ready_in_batch(lq->queue, last, b->clock.time_ms);
+        if (m == NULL || !expiry_is_undeliverable(m, b->clock.time_ms))
+            return m;
+        expiry_remove_undeliverable(b, lq, m);
+    } while (work_may_continue(b));
+    return NULL;
+}
+
+/* Scans a bounded number of messages for expiry, and returns true at the end of the
+ * queue. TTLs have no index, because an index would add a cost to messages without a
+ * TTL. */
+static bool
+expire_one_by_one(struct broker *b, struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    struct tree_node *next = message_ids_lower(&q->messages, &lq->ttl_seen, true);
+    uint64_t old_ms =
+        expiry_is_due(b, lq) ? 0 : before_ms(b, q, SETTING_RETENTION_SECS);
+    for (bool is_first = true; next != NULL; is_first = false) {
+        if (!is_first && !work_may_continue(b))
+            return false;
+        work_charge(b, WORK_VISIT_STEPS);
+        struct message *m = CONTAINER_OF(next, struct message, in_ids);
+        if (q->counts.with_ttl == 0 && m->fields.received_ms >= old_ms)
+            break;
+        next = tree_next(next);
+        lq->ttl_seen = m->id;
+        if (message_is_expired(m, b->clock.time_ms))
+            expiry_remove(b, lq, m);
+    }
+    lq->ttl_seen = (struct uuid){{0}};
+    return true;
+}
+
+/* --- Queues --- */
+
+/* Returns true if the topic was created automatically for an AMQP link and has no
+ * archive. Only such a topic can be deleted for being unused. */
+static bool
+is_disposable_topic(const struct queue *q)
+{
+    return q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 &&
+           metadata_attribute(metadata_slice(q->metadata), METADATA_AUTO_CREATED).size >
+               0;
+}
+
+bool
+expiry_delete_unused(struct broker *b, struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    uint64_t batch;
+    if (q->is_dedicated || (q->topic != NULL && !is_disposable_topic(q)))
+        /* Dedicated queues and ordinary topics are never deleted for being unused, even
+         * if they have inherited a time limit for unused queues from holdfast.conf. */
+        return false;
+    if (q->topic != NULL && q->topic->subscription_count > 0)
+        lq->used_ms = b->clock.time_ms;
+    if (q->counts.messages > 0 || q->session_order.count > 0 ||
+        !list_is_empty(&lq->clients) || lq->poll_count > 0 ||
+        queue_lag(b->state, q) > 0)
+        lq->used_ms = b->clock.time_ms;
+    return lq->used_ms < before_ms(b, q, SETTING_DELETE_UNUSED_SECS) &&
+           !queue_is_dead_target(b->state, q) &&
+           broker_delete_queue(b, slice_from_text(q->name), &batch) == ST_OK;
+}
+
+/* --- The periodic step --- */
+
+static bool
+expire_dedups(struct broker *b, struct leader_queue *lq)
+{
+    uint32_t count =
+        dedups_count_expired(lq->queue, b->clock.time_ms, LIMIT_BULK_MESSAGES);
+    if (count > 0)
+        forget(b, lq, count);
+    return count < LIMIT_BULK_MESSAGES;
+}
+
+void
+expiry_step(struct broker *b, struct leader_queue *lq)
+{
+    if (lq->queue->topic != NULL)
+        fanout_trim(b, lq);
+    bool is_done = expire_dedups(b, lq);
+    is_done = expire_alive(b, lq) && is_done;
+    /* The scan for expired dead letters and the scan for expired TTLs can each take
+     * several steps. Run one only while the other is not in progress. Otherwise they
+     * might never finish in the same step, and the steps would repeat without a
+     * pause. */
+    if (uuid_is_zero(&lq->ttl_seen))
+        is_done = expire_dead(b, lq) && is_done;
+    if (uuid_is_zero(&lq->dead_seen))
+        is_done = expire_one_by_one(b, lq) && is_done;
+    /* These two can use up the turn in every step, so they must follow the scans. */
+    backlog_expiry_begin(b, lq);
+    is_done = attempts_prune(b, lq, LIMIT_BULK_MESSAGES) && is_done;
+    leader_queue_replicate_ledger(b, lq);
+    notifications_schedule(b, lq);
+    timer_set(b, &lq->timers[TIMER_EXPIRY],
+              b->clock.time_ms + (is_done ? EXPIRY_EVERY_MS : 1));
+}

@@ -1,0 +1,282 @@
+/* Starts and ends leases. Durability-0 messages have no records, so only this leader
+ * knows their leases. */
+#include "broker/delivery/lease.h"
+
+#include "broker/admin/audit.h"
+#include "broker/delivery/delay.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/internal.h"
+#include "broker/timer.h"
+#include "queue/message/leased.h"
+#include "queue/message/message_history.h"
+
+#include <assert.h>
+
+/* --- Requeuing --- */
+
+static void
+on_requeued(void *ctx, struct message *m)
+{
+    struct broker *b = ctx;
+    struct leader_queue *lq = leader_queue_of(m->queue);
+    delay_message_waits(b, lq, m);
+    failures_message_waits(m, b->clock.time_ms);
+    dispatch_soon(b, lq);
+}
+
+static void
+on_counted(void *ctx, const struct message *m, uint8_t kind)
+{
+    const struct broker *b = ctx;
+    failures_add(m, kind, b->clock.time_ms);
+}
+
+static void
+on_dead_lettered(void *ctx, struct queue *q, enum dead_reason reason)
+{
+    q->totals.dead_for[reason]++;
+    notifications_schedule(ctx, leader_queue_of(q));
+}
+
+struct requeue
+requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms)
+{
+    const struct queue *target = queue_dead_target(b->state, q);
+    return (struct requeue){
+        .now_ms = timestamp_ms,
+        .order = q->next_order,
+        .dead_order = target == NULL ? 0 : target->next_order,
+        .waits_cb = on_requeued,
+        .dead_letter_cb = on_dead_lettered,
+        .counts_cb = on_counted,
+        .ctx = b,
+    };
+}
+
+/* Requeues one message, and adds its RETURN record if it is durable. */
+static uint64_t
+return_one(struct broker *b, struct message *m, const struct record_return *back)
+{
+    struct queue *q = m->queue;
+    bool is_durable = m->fields.durability > 0;
+    uint64_t timestamp_ms = is_durable ? batch_begin_now(b, false) : b->clock.time_ms;
+    struct requeue how = requeue_begin(b, q, timestamp_ms);
+    struct record record;
+    record.type = RECORD_RETURN;
+    record.queue = q->number;
+    record.back = *back;
+    record.back.dead_order = how.dead_order;
+    if (back->cause == RETURN_INTERRUPTED || back->cause == RETURN_NODE_LOSS)
+        how.counts_cb = NULL; /* The delivery counts, but it has not failed. */
+    message_return(b->state, m, &record.back, &how);
+    q->totals.requeued++;
+    if (!is_durable)
+        return b->volatile_batch;
+    batch_add(b, leader_queue_of(q), &record);
+    return batch_open_number(b);
+}
+
+void
+requeue_unseen(struct broker *b, struct message *m, uint64_t order)
+{
+    struct record_return back = {.id = m->id, .order = order, .cause = RETURN_UNSEEN};
+    return_one(b, m, &back);
+}
+
+uint64_t
+requeue_in_place(struct broker *b, struct message *m)
+{
+    struct record_return back = {.id = m->id,
+                                 .ready_ms = m->ready_ms,
+                                 .order = m->order,
+                                 .cause = RETURN_UNSEEN};
+    return return_one(b, m, &back);
+}
+
+uint64_t
+requeue_interrupted(struct broker *b, struct message *m, uint8_t kind)
+{
+    struct record_return back = {.id = m->id,
+                                 .ready_ms = m->ready_ms,
+                                 .order = m->order,
+                                 .cause = RETURN_INTERRUPTED,
+                                 .history_kind = kind};
+    m->was_retried = true;
+    return return_one(b, m, &back);
+}
+
+void
+requeue_after_node_loss(struct broker *b, struct message *m)
+{
+    struct record_return back = {.id = m->id,
+                                 .ready_ms = m->ready_ms,
+                                 .order = m->order,
+                                 .cause = RETURN_NODE_LOSS,
+                                 .history_kind = MSG_HISTORY_NODE_LOST};
+    return_one(b, m, &back);
+}
+
+uint64_t
+requeue_released(struct broker *b,
+                 struct message *m,
+                 enum return_cause cause,
+                 uint64_t ready_ms)
+{
+    m->was_retried = true;
+    struct record_return back = {
+        .id = m->id,
+        .ready_ms = ready_ms,
+        .order = m->queue->next_order,
+        .cause = (uint8_t)cause,
+    };
+    return return_one(b, m, &back);
+}
+
+uint64_t
+requeue_failed(struct broker *b,
+               struct message *m,
+               enum return_cause cause,
+               uint8_t kind)
+{
+    struct record_return back = {
+        .id = m->id,
+        .order = m->queue->next_order,
+        .cause = (uint8_t)cause,
+        .history_kind = kind,
+    };
+    if (consumer_of(m->consumer)->policy->failed_keeps_position &&
+        m->queue->settings[SETTING_RETRY_DELAY_SECS] == 0) {
+        back.ready_ms = m->ready_ms;
+        back.order = m->order;
+    }
+    return return_one(b, m, &back);
+}
+
+/* --- Leases --- */
+
+static void
+await_end(struct broker *b, struct leader_queue *lq, uint64_t until_ms)
+{
+    timer_advance(b, &lq->timers[TIMER_LEASES], until_ms);
+}
+
+void
+leases_schedule(struct broker *b, struct leader_queue *lq)
+{
+    const struct message *first = leased_first(lq->queue);
+    if (first == NULL)
+        timer_cancel(b, &lq->timers[TIMER_LEASES]);
+    else
+        timer_set(b, &lq->timers[TIMER_LEASES], first->until_ms);
+}
+
+static uint64_t
+set_lease(struct broker *b,
+          struct message *m,
+          enum record_type type,
+          const struct record_lease *lease)
+{
+    struct leader_queue *lq = leader_queue_of(m->queue);
+    bool is_durable = m->fields.durability > 0;
+    uint64_t timestamp_ms = is_durable ? batch_begin(b, false) : b->clock.time_ms;
+    delay_message_leaves(lq, m);
+    if (type == RECORD_LEASE)
+        message_lease(b->state, m, lease, timestamp_ms);
+    else
+        message_extend(b->state, m, lease);
+    await_end(b, lq, lease->until_ms);
+    if (!is_durable)
+        return b->volatile_batch;
+    struct record record;
+    record.type = type;
+    record.queue = m->queue->number;
+    record.lease = *lease;
+    batch_add(b, lq, &record);
+    return batch_open_number(b);
+}
+
+uint64_t
+lease_begin(struct broker *b,
+            struct message *m,
+            uint64_t secs,
+            struct credential credential,
+            uint64_t attempt)
+{
+    struct queue_totals *totals = &m->queue->totals;
+    struct record_lease lease = {m->id, lease_number_after(m->delivery.lease),
+                                 b->clock.time_ms + 1000 * secs, credential, attempt};
+    totals->delivered++;
+    totals->redelivered += m->deliveries > 0;
+    return set_lease(b, m, RECORD_LEASE, &lease);
+}
+
+uint64_t
+lease_extend(struct broker *b,
+             struct message *m,
+             uint64_t secs,
+             bool is_renewed,
+             struct credential credential)
+{
+    struct record_lease lease = {
+        m->id, is_renewed ? lease_number_after(m->delivery.lease) : m->delivery.lease,
+        b->clock.time_ms + 1000 * secs, credential, 0};
+    return set_lease(b, m, RECORD_EXTEND, &lease);
+}
+
+/* Expires the first `count` leases of durability-0 messages, which needs no log record.
+ * In the delivery order, these messages are requeued behind the durable messages that
+ * expired in the same step. */
+static void
+expire_volatile(struct broker *b, struct queue *q, uint32_t count, struct requeue *how)
+{
+    struct message *next = leased_first(q);
+    while (count > 0) {
+        struct message *m = next;
+        assert(m != NULL && m->until_ms <= b->clock.time_ms);
+        next = leased_next(m);
+        if (m->fields.durability > 0)
+            continue;
+        message_requeue(b->state, m, how);
+        count--;
+    }
+}
+
+static void
+expire_durable(struct broker *b, struct queue *q, uint32_t count, struct requeue *how)
+{
+    struct record record;
+    record.type = RECORD_LEASES_OVER;
+    record.queue = q->number;
+    record.over = (struct record_leases_over){count, how->order, how->dead_order};
+    queue_end_leases(b->state, q, count, how);
+    batch_add(b, leader_queue_of(q), &record);
+}
+
+/* The leases end only after they have been counted, so each is charged in advance. */
+#define LEASE_END_STEPS (4 * WORK_DECISION_STEPS)
+
+void
+leases_expire(struct broker *b, struct leader_queue *lq)
+{
+    struct queue *q = lq->queue;
+    uint32_t durable = 0;
+    uint32_t volatile_ones = 0;
+    const struct message *m = leased_first(q);
+    for (; m != NULL && m->until_ms <= b->clock.time_ms; m = leased_next(m)) {
+        if (!work_may_continue(b))
+            break;
+        work_charge(b, LEASE_END_STEPS);
+        durable += m->fields.durability > 0;
+        volatile_ones += m->fields.durability == 0;
+    }
+    if (durable + volatile_ones > 0) {
+        uint64_t timestamp_ms =
+            durable > 0 ? batch_begin_now(b, false) : b->clock.time_ms;
+        struct requeue how = requeue_begin(b, q, timestamp_ms);
+        if (durable > 0)
+            expire_durable(b, q, durable, &how);
+        expire_volatile(b, q, volatile_ones, &how);
+        q->totals.requeued += durable + volatile_ones;
+    }
+    leases_schedule(b, lq);
+}

@@ -1,0 +1,518 @@
+/* Manages consumer sessions.
+ *
+ * The records that end or save a session have no time field, and use the timestamp of
+ * their batch. They are therefore added after batch_begin_now(), which makes that
+ * timestamp current. With an older timestamp, requeued messages could overtake earlier
+ * publishes, and a saved session would expire too early. */
+#include "broker/delivery/session.h"
+
+#include "base/mem.h"
+#include "broker/tenant/authz.h"
+#include "broker/internal.h"
+#include "broker/delivery/isolation.h"
+#include "broker/delivery/lease.h"
+#include "broker/outbox.h"
+#include "broker/timer.h"
+#include "queue/message/message_history.h"
+
+#include <assert.h>
+
+static struct consumer *
+consumer_new(struct leader_queue *lq, struct session *x)
+{
+    assert(x->leader == NULL && x->queue == lq->queue);
+    struct consumer *consumer = mem_calloc(1, sizeof *consumer);
+    consumer->session = x;
+    consumer->lq = lq;
+    consumer->restriction_end = (struct timer){
+        .kind = TIMER_RESTRICTION, .owner = consumer, .tenant = lq->queue->tenant};
+    x->leader = consumer;
+    return consumer;
+}
+
+void
+consumer_new_saved(struct leader_queue *lq, struct session *x)
+{
+    /* A new leader's EPOCH record marks every remaining session as saved. */
+    assert(x->is_saved);
+    struct consumer *consumer = consumer_new(lq, x);
+    consumer->policy = consumer_policy_of(x->is_link ? CONSUMER_AMQP_RESTRICTED
+                                                     : CONSUMER_WEBSOCKET_BASE);
+    consumer->expires_at_once =
+        x->is_link || (x->unacked_count == 0 && !x->has_received);
+    tree_insert(&lq->saved, &consumer->in_saved);
+}
+
+/* The configured value may exceed the hard limit of a session. */
+uint64_t
+session_max_capacity(const struct queue *q)
+{
+    uint64_t max = q->settings[SETTING_MAX_SUBSCRIBER_CAPACITY];
+    return max < LIMIT_CAPACITY ? max : LIMIT_CAPACITY;
+}
+
+bool
+session_allows_capacity(const struct client *c, uint32_t capacity)
+{
+    return (capacity > 0 || c->policy->allows_zero_capacity) &&
+           capacity <= session_max_capacity(c->lq->queue);
+}
+
+void
+session_begin(struct broker *b, struct client *c, uint32_t capacity)
+{
+    struct leader_queue *lq = c->lq;
+    batch_begin(b, false);
+    struct record_session fields = {
+        .session = lq->queue->next_session,
+        .id = clock_session_id(&b->clock),
+        .capacity = capacity,
+        .credential = client_credential(c),
+    };
+    struct session *x = session_open(b->state, lq->queue, &fields, c->is_link);
+    batch_add_session(b, lq, c->is_link ? RECORD_LINK_OPEN : RECORD_SESSION_OPEN,
+                      &fields);
+    struct consumer *consumer = consumer_new(lq, x);
+    consumer->client = c;
+    consumer->policy = c->policy;
+    consumer->assign_batch = batch_open_number(b);
+    c->consumer = consumer;
+}
+
+void
+session_set_identity(const struct broker *b,
+                     struct client *c,
+                     const struct client_identity *identity)
+{
+    c->consumer->identity = *identity;
+    IDENTITY_SET(c->consumer->identity.access_key, authz_key_id(b, c));
+}
+
+const struct client_identity *
+session_identity(const struct session *x)
+{
+    static const struct client_identity unknown;
+    return consumer_of(x) != NULL ? &consumer_of(x)->identity : &unknown;
+}
+
+uint64_t
+session_deadline_ms(const struct session *x)
+{
+    if (x->is_link || queue_is_fenced(x->queue) ||
+        (consumer_of(x) != NULL && consumer_of(x)->expires_at_once))
+        return x->saved_ms;
+    return x->saved_ms + 1000 * x->queue->settings[SETTING_SAVED_SESSION_TIMEOUT_SECS];
+}
+
+void
+sessions_schedule(struct broker *b, struct leader_queue *lq)
+{
+    struct tree_node *first = tree_first(&lq->saved);
+    if (first == NULL) {
+        timer_cancel(b, &lq->timers[TIMER_SAVED]);
+        return;
+    }
+    const struct session *x = CONTAINER_OF(first, struct consumer, in_saved)->session;
+    timer_set(b, &lq->timers[TIMER_SAVED], session_deadline_ms(x));
+}
+
+struct consumer *
+session_find_saved(struct broker *b, struct leader_queue *lq, const struct uuid *id)
+{
+    struct session *x = queue_session(lq->queue, id);
+    if (x == NULL || !x->is_saved || session_deadline_ms(x) <= b->clock.time_ms)
+        return NULL;
+    struct consumer *consumer = consumer_of(x);
+    /* Each resume gives the session a new id. The previous id is accepted only if that
+     * resume happened under an earlier leader, because the reply with the new id may
+     * have been lost in the failover. */
+    if (uuid_compare(&x->id, id) != 0 && consumer->is_resumed_here)
+        return NULL;
+    return consumer;
+}
+
+/* A client that knows the current session id is the same subscriber. It has probably
+ * reconnected because its old connection failed in a way that the server has not
+ * detected. */
+void
+session_probe(struct broker *b, struct leader_queue *lq, const struct uuid *id)
+{
+    const struct session *x = queue_session(lq->queue, id);
+    if (x != NULL && !x->is_saved && uuid_compare(&x->id, id) == 0)
+        outbox_probe(b, consumer_of(x)->client);
+}
+
+void
+session_continue(struct broker *b,
+                 struct client *c,
+                 struct consumer *consumer,
+                 uint32_t capacity,
+                 bool is_replay)
+{
+    struct session *x = consumer->session;
+    assert(consumer->client == NULL && x->is_saved);
+    tree_remove(&consumer->lq->saved, &consumer->in_saved);
+    sessions_schedule(b, consumer->lq);
+    batch_begin(b, false);
+    struct record_session fields = {
+        .session = x->number,
+        .id = clock_session_id(&b->clock),
+        .capacity = capacity,
+        .credential = client_credential(c),
+    };
+    session_resume(b->state, x, &fields);
+    batch_add_session(b, consumer->lq, RECORD_SESSION_RESUME, &fields);
+    consumer->assign_batch = batch_open_number(b);
+    consumer->is_resumed_here = true;
+    consumer->is_replay = is_replay;
+    consumer->client = c;
+    consumer->policy = c->policy;
+    c->consumer = consumer;
+    struct list_node *first = list_first(&x->unacked);
+    consumer->next_emit =
+        first == NULL ? NULL : CONTAINER_OF(first, struct message, in_unacked);
+    LIST_FOREACH (node, &x->unacked)
+        CONTAINER_OF(node, struct message, in_unacked)->sent_seq = 0;
+    isolation_restore(b, consumer);
+}
+
+void
+session_reattach(struct broker *b, struct client *c, struct consumer *consumer)
+{
+    struct record_session fields = {.session = consumer->session->number};
+    assert(consumer->client == NULL);
+    if (tree_is_linked(&consumer->in_saved))
+        tree_remove(&consumer->lq->saved, &consumer->in_saved);
+    sessions_schedule(b, consumer->lq);
+    batch_begin(b, false);
+    session_connect(b->state, consumer->session);
+    batch_add_session(b, consumer->lq, RECORD_SESSION_REATTACH, &fields);
+    consumer->assign_batch = batch_open_number(b);
+    consumer->expires_at_once = consumer->is_awaited = false;
+    consumer->client = c;
+    consumer->policy = c->policy;
+    c->consumer = consumer;
+}
+
+void
+sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting)
+{
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
+         n = tree_next(n)) {
+        struct consumer *consumer =
+            consumer_of(CONTAINER_OF(n, struct session, in_session_order));
+        if (!consumer->expires_at_once || consumer->is_awaited == is_awaiting)
+            continue;
+        consumer->is_awaited = is_awaiting;
+        if (is_awaiting)
+            tree_remove(&lq->saved, &consumer->in_saved);
+        else
+            tree_insert(&lq->saved, &consumer->in_saved);
+    }
+    sessions_schedule(b, lq);
+}
+
+/* Removes the consumer from the ready and draining sets, and detaches it from its
+ * client. */
+static void
+consumer_leave(struct broker *b, struct consumer *consumer)
+{
+    consumer_unrestrict(b, consumer);
+    if (tree_is_linked(&consumer->in_ready))
+        tree_remove(&consumer->lq->ready_consumers, &consumer->in_ready);
+    if (consumer->selective != NULL)
+        selective_update(b, consumer, false);
+    if (list_is_linked(&consumer->in_draining))
+        list_remove(&consumer->in_draining);
+    consumer->next_emit = NULL;
+    consumer->is_replay = false;
+    consumer->stalls = 0;
+    if (consumer->client != NULL)
+        consumer->client->consumer = NULL;
+    consumer->client = NULL;
+}
+
+static bool
+holds_volatile(const struct session *x)
+{
+    LIST_FOREACH (node, &x->unacked) {
+        if (CONTAINER_OF(node, struct message, in_unacked)->fields.durability == 0)
+            return true;
+    }
+    return false;
+}
+
+/* The end of a session causes at most one RETURN record for each unacked message. */
+BATCH_ASSERT_BOUNDED(LIMIT_LINK_CAPACITY, 0);
+
+/* Requeues the messages that were never sent, without counting their deliveries. */
+static void
+return_all_unseen(struct broker *b, const struct session *x)
+{
+    bool keeps_position = consumer_of(x)->policy->unseen_keeps_position;
+    if (!keeps_position && !isolation_applies_to(consumer_of(x)))
+        return;
+    uint64_t order = x->queue->next_order + x->unacked_count;
+    LIST_FOREACH_SAFE (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (m->is_unseen && keeps_position)
+            requeue_in_place(b, m);
+        else if (m->is_unseen)
+            requeue_unseen(b, m, order++);
+    }
+}
+
+/* Requeues or dead-letters the messages that a lost consumer may have received. */
+static void
+return_all_lost(struct broker *b, const struct session *x, uint8_t kind)
+{
+    uint32_t count = 0;
+    LIST_FOREACH (node, &x->unacked)
+        count += !CONTAINER_OF(node, struct message, in_unacked)->is_unseen;
+    LIST_FOREACH_SAFE (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (!m->is_unseen)
+            (void)isolation_requeue_lost(b, m, count == 1, kind);
+    }
+}
+
+/* Requeues the messages that a client had received when it ended a link whose policy is
+ * CLOSE_FAILS_OLDEST. Most of them were only prefetched, so their deliveries count, but not as failures or as
+ * losses (broker/delivery/isolation.h).
+ *
+ * The oldest message is treated differently, because an application that fails on a
+ * message often closes its link too. If the link has settled no message, the oldest
+ * message counts as failed. Otherwise the application may have stopped before it began
+ * that message. In that case, an oldest message that has reached max-deliveries returns
+ * to its old position. The next link then receives it first, which shows whether it
+ * really fails. */
+static void
+return_all_detached(struct broker *b, const struct consumer *consumer)
+{
+    uint64_t max = consumer->lq->queue->settings[SETTING_MAX_DELIVERIES];
+    bool is_oldest = true;
+    LIST_FOREACH_SAFE (node, &consumer->session->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (m->is_unseen)
+            continue;
+        if (is_oldest && consumer->settled_ms == 0)
+            (void)requeue_failed(b, m, RETURN_RELEASED, MSG_HISTORY_DETACHED);
+        else if (is_oldest && max > 0 && message_attempts(m) >= max)
+            (void)requeue_interrupted(b, m, MSG_HISTORY_DETACHED);
+        else
+            (void)requeue_failed(b, m, RETURN_INTERRUPTED, MSG_HISTORY_DETACHED);
+        is_oldest = false;
+    }
+}
+
+/* Marks all messages of a session as unseen, so that their deliveries do not count. A client
+ * that follows the AMQP standard reports the messages that it has failed to process before it
+ * ends its link. The remaining messages were only prefetched. */
+static void
+mark_all_unseen(const struct session *x)
+{
+    LIST_FOREACH (node, &x->unacked)
+        CONTAINER_OF(node, struct message, in_unacked)->is_unseen = true;
+}
+
+/* Requeues the messages that an AMQP client may have received before its node was lost. */
+static void
+return_all_of_lost_node(struct broker *b, const struct session *x)
+{
+    LIST_FOREACH_SAFE (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (!m->is_unseen)
+            requeue_after_node_loss(b, m);
+    }
+}
+
+/* Requeues the messages that a consumer may have received before its credential was
+ * revoked or its queue was closed for a move. These messages did not cause the end of
+ * the session, so their deliveries count neither as failures nor as consumer crashes.
+ * `kind` is the event to add to each message's history (enum msg_history_kind). */
+static void
+return_all_interrupted(struct broker *b, const struct session *x, uint8_t kind)
+{
+    LIST_FOREACH_SAFE (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (!m->is_unseen)
+            (void)requeue_interrupted(b, m, kind);
+    }
+}
+
+enum session_ending {
+    ENDING_LOGOUT,
+    /* The client has disappeared, or has ended its AMQP link. */
+    ENDING_LOST,
+    ENDING_BY_OPERATOR,
+};
+
+static uint8_t
+history_kind_of(const struct session *x, enum session_ending ending)
+{
+    if (ending == ENDING_BY_OPERATOR)
+        return MSG_HISTORY_CLOSED;
+    return x->is_link ? MSG_HISTORY_DETACHED : MSG_HISTORY_EXPIRED;
+}
+
+/* Applies the rules for the messages that an ending consumer may have received. Any message
+ * that stays in the session is requeued when the session ends. */
+static void
+return_all_sent(struct broker *b,
+                const struct consumer *consumer,
+                enum session_ending ending)
+{
+    const struct session *x = consumer->session;
+    enum close_effect on_close = consumer->policy->on_close;
+    bool has_detached = consumer->link_end == LINK_END_DETACHED;
+    if (consumer->is_revoked)
+        return_all_interrupted(b, x, MSG_HISTORY_REVOKED);
+    else if (queue_is_fenced(x->queue))
+        return_all_interrupted(b, x, MSG_HISTORY_CLOSED);
+    else if (has_detached && on_close == CLOSE_RELEASES)
+        mark_all_unseen(x);
+    else if (has_detached && on_close == CLOSE_FAILS_OLDEST)
+        return_all_detached(b, consumer);
+    else if (x->is_link && ending == ENDING_LOST &&
+             consumer->link_end == LINK_END_NODE_LOST)
+        return_all_of_lost_node(b, x);
+    else if (ending != ENDING_LOGOUT && isolation_applies_to(consumer))
+        return_all_lost(b, x, history_kind_of(x, ending));
+}
+
+/* Ends a session and requeues its unacked messages, using the timestamp of the open
+ * batch as the current time.
+ *
+ * Durability-0 messages are normally delivered without waiting for a commit. Those that
+ * are requeued here wait until the session's end is committed. The reason is that their
+ * delivery to the ending session may itself still wait for a commit, and no other
+ * consumer may ack a message before that delivery is sent. */
+static void
+consumer_end(struct broker *b, struct consumer *consumer, enum session_ending ending)
+{
+    struct session *x = consumer->session;
+    struct leader_queue *lq = consumer->lq;
+    assert(!tree_is_linked(&consumer->in_ready) &&
+           !tree_is_linked(&consumer->in_saved));
+    bool has_volatile = holds_volatile(x);
+    work_charge(b, WORK_DECISION_STEPS * (1 + x->unacked_count));
+    return_all_sent(b, consumer, ending);
+    uint64_t timestamp_ms = batch_begin_now(b, false);
+    struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
+    return_all_unseen(b, x);
+    lq->queue->totals.requeued += x->unacked_count;
+    struct record_session fields = {.session = x->number, .order = how.order};
+    if (has_volatile)
+        b->volatile_batch = batch_open_number(b);
+    selective_end(b, consumer);
+    x->leader = NULL;
+    mem_free(consumer);
+    if (ending == ENDING_BY_OPERATOR)
+        session_close(b->state, x, &how);
+    else
+        session_end(b->state, x, &how);
+    batch_add_session(
+        b, lq, ending == ENDING_BY_OPERATOR ? RECORD_SESSION_CLOSE : RECORD_SESSION_END,
+        &fields);
+}
+
+void
+session_finish(struct broker *b, struct consumer *consumer)
+{
+    struct leader_queue *lq = consumer->lq;
+    if (tree_is_linked(&consumer->in_saved))
+        tree_remove(&lq->saved, &consumer->in_saved);
+    consumer_leave(b, consumer);
+    consumer_end(b, consumer, ENDING_BY_OPERATOR);
+    sessions_schedule(b, lq);
+}
+
+void
+session_logout(struct broker *b, struct client *c)
+{
+    struct consumer *consumer = c->consumer;
+    consumer_leave(b, consumer);
+    consumer_end(b, consumer, ENDING_LOGOUT);
+}
+
+/* Marks the messages that were completely sent to the subscriber. */
+static void
+mark_sent(const struct session *x, uint64_t frames_sent)
+{
+    LIST_FOREACH (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (m->sent_seq != 0 && m->sent_seq <= frames_sent)
+            m->was_sent = true;
+    }
+}
+
+/* Saves the session of a consumer that has lost its client. If expires_at_once is true,
+ * the session cannot be resumed, and sessions_expire() ends it as soon as possible. */
+static void
+consumer_save(struct broker *b, struct consumer *consumer, bool expires_at_once)
+{
+    uint64_t timestamp_ms = batch_begin_now(b, false);
+    session_save(b->state, consumer->session, timestamp_ms);
+    struct record_session fields = {.session = consumer->session->number};
+    batch_add_session(b, consumer->lq, RECORD_SESSION_SAVE, &fields);
+    consumer->expires_at_once = expires_at_once;
+    tree_insert(&consumer->lq->saved, &consumer->in_saved);
+    sessions_schedule(b, consumer->lq);
+}
+
+void
+session_end_link(struct broker *b, struct client *c)
+{
+    struct consumer *consumer = c->consumer;
+    consumer_leave(b, consumer);
+    if (work_may_continue(b) || consumer->session->unacked_count == 0)
+        consumer_end(b, consumer, ENDING_LOST);
+    else
+        consumer_save(b, consumer, true);
+}
+
+void
+session_drop(struct broker *b, struct client *c)
+{
+    struct consumer *consumer = c->consumer;
+    struct session *x = consumer->session;
+    const struct queue *q = x->queue;
+    mark_sent(x, c->frames_sent);
+    consumer_leave(b, consumer);
+    bool has_capacity =
+        q->counts.saved_sessions < q->settings[SETTING_MAX_TASKS] &&
+        memory_pool_allows(b, ACCOUNT_SESSIONS, q->tenant->account, SESSION_COST_BYTES);
+    if (x->unacked_count == 0 && !(x->has_received && has_capacity))
+        consumer_end(b, consumer, ENDING_LOST);
+    else
+        consumer_save(b, consumer, c->is_timed_out);
+}
+
+void
+session_revoke(struct broker *b, struct consumer *consumer)
+{
+    consumer->is_revoked = true;
+    if (consumer->client != NULL) {
+        consumer_leave(b, consumer);
+        consumer_save(b, consumer, true);
+    } else if (!consumer->expires_at_once) {
+        tree_remove(&consumer->lq->saved, &consumer->in_saved);
+        consumer->expires_at_once = true;
+        tree_insert(&consumer->lq->saved, &consumer->in_saved);
+        sessions_schedule(b, consumer->lq);
+    }
+}
+
+void
+sessions_expire(struct broker *b, struct leader_queue *lq)
+{
+    struct tree_node *first;
+    while (work_may_continue(b) && (first = tree_first(&lq->saved)) != NULL) {
+        struct consumer *consumer = CONTAINER_OF(first, struct consumer, in_saved);
+        if (session_deadline_ms(consumer->session) > b->clock.time_ms)
+            break;
+        tree_remove(&lq->saved, first);
+        consumer_end(b, consumer, ENDING_LOST);
+    }
+    sessions_schedule(b, lq);
+}

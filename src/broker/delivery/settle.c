@@ -1,0 +1,257 @@
+/* Handles acks and the other requests of subscribers. An ack is as durable as its
+ * message: it is logged for durability 1, and also fsynced for durability 2. For
+ * durability 0 it has no log record, and its reply waits only for the commit of
+ * b->volatile_batch. */
+#include "broker/delivery/settle.h"
+
+#include "broker/delivery/ack_timeout.h"
+#include "broker/client/client.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/internal.h"
+#include "broker/delivery/isolation.h"
+#include "broker/delivery/lease.h"
+#include "broker/outbox.h"
+#include "broker/delivery/retry.h"
+#include "broker/delivery/session.h"
+#include "queue/message/message_history.h"
+
+#include <assert.h>
+
+/* Returns true if the request settles an earlier delivery of the in-flight message m, for
+ * example one that timed out while the request was in transit. */
+static bool
+is_stale(const struct message *m, const struct settle_fields *settle)
+{
+    if (settle->delivery_seq == 0)
+        return false;
+    /* A delivery has no number if it has not been sent yet, or if a new leader has
+     * discarded the number (see continue_emitting() in reattach.c). */
+    if (m->sent_seq == 0)
+        return !m->was_sent;
+    return (uint32_t)m->sent_seq != settle->delivery_seq;
+}
+
+/* Returns the message that `settle` names if it is in flight to the consumer c, or NULL. */
+static struct message *
+find_unacked(const struct client *c, const struct settle_fields *settle)
+{
+    const struct session *x = c->consumer->session;
+    if (!settle->has_id || list_is_empty(&x->unacked))
+        return NULL;
+    /* Most consumers settle their oldest message, which needs no hash lookup. */
+    struct message *m = CONTAINER_OF(x->unacked.head.next, struct message, in_unacked);
+    if (uuid_compare(&m->id, &settle->id) == 0)
+        return m;
+    m = queue_message(c->lq->queue, &settle->id);
+    return m != NULL && m->state == MESSAGE_UNACKED && m->consumer == x ? m : NULL;
+}
+
+struct message *
+settle_find_delivery(const struct client *c, const struct settle_fields *settle)
+{
+    struct message *m = find_unacked(c, settle);
+    return m == NULL || is_stale(m, settle) ? NULL : m;
+}
+
+unsigned
+settle_check_outcome(const struct client *c,
+                     const struct message *m,
+                     const struct settle_fields *settle)
+{
+    return settle->outcome == OUTCOME_REJECT && m->fields.durability == 0 &&
+                   !c->policy->may_reject_volatile
+               ? FAILURE_NACK
+               : 0;
+}
+
+/* Returns the lowest error code that applies, or 0. FAILURE_NO_MESSAGE takes precedence
+ * over an invalid ack value that the parser found. */
+static unsigned
+check(const struct client *c, const struct request *r, struct message **ret_message)
+{
+    if (r->code != 0 && r->code < FAILURE_NO_MESSAGE)
+        return r->code;
+    struct message *m = find_unacked(c, &r->settle);
+    /* Even the ack of an earlier delivery is accepted, because it shows that the message was processed. */
+    if (m == NULL || (r->settle.outcome != OUTCOME_ACK && is_stale(m, &r->settle)))
+        return FAILURE_NO_MESSAGE;
+    *ret_message = m;
+    return r->code != 0 ? r->code : settle_check_outcome(c, m, &r->settle);
+}
+
+/* If the lease has expired, the message is back in the ready queue, so the ack is
+ * logged as a DELETE record. */
+static enum record_type
+type_of(const struct message *m, bool is_ack)
+{
+    if (!is_ack)
+        return RECORD_NACK;
+    return m->state == MESSAGE_WAITING ? RECORD_DELETE : RECORD_ACK;
+}
+
+/* Returns true if the rejected message m must be dead-lettered although its queue has
+ * on-reject set to discard. A queue that was created through the AMQP address
+ * queues/NAME has that setting. A consumer on a plain address still
+ * expects a rejected message to be dead-lettered. */
+static bool
+overrides_discard(const struct message *m)
+{
+    return m->queue->settings[SETTING_ON_REJECT] == POLICY_DISCARD &&
+           m->state == MESSAGE_UNACKED &&
+           consumer_of(m->consumer)->policy->reject_never_discards;
+}
+
+uint64_t
+settle_message(struct broker *b,
+               struct leader_queue *lq,
+               struct message *m,
+               bool is_ack)
+{
+    struct queue_totals *totals = &lq->queue->totals;
+    if (is_ack)
+        lq->acked_ms = b->clock.time_ms;
+    totals->acked += is_ack;
+    totals->nacked += !is_ack;
+    if (is_ack)
+        failures_clear(lq);
+    else
+        failures_add(m, MSG_HISTORY_NACKED, b->clock.time_ms);
+    if (m->fields.durability == 0) {
+        message_remove(b->state, m, is_ack ? REMOVED_ACKED : REMOVED_DISCARDED);
+        return b->volatile_batch;
+    }
+    uint64_t timestamp_ms = batch_begin(b, m->fields.durability == 2);
+    struct record_message fields = {.id = m->id, .removal = REMOVED_ACKED};
+    enum record_type type = type_of(m, is_ack);
+    if (is_ack) {
+        message_remove(b->state, m, REMOVED_ACKED);
+    } else {
+        struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
+        fields.dead_order = how.dead_order;
+        if (overrides_discard(m)) {
+            how.never_discards = true;
+            type = RECORD_MOVE_TO_DLQ;
+            fields.cause = MOVE_REJECTED;
+        }
+        message_dead_letter(b->state, m, DEAD_NACK, &how);
+    }
+    batch_add_message(b, lq, type, &fields);
+    return batch_open_number(b);
+}
+
+/* Applies the requested outcome and returns the batch that the reply must wait for. */
+static uint64_t
+apply_outcome(struct broker *b, struct message *m, const struct settle_fields *settle)
+{
+    if (settle->outcome == OUTCOME_UNSEEN)
+        return requeue_in_place(b, m);
+    if (settle->outcome == OUTCOME_INTERRUPTED)
+        return requeue_interrupted(b, m, MSG_HISTORY_RELEASED);
+    if (settle->outcome == OUTCOME_FAILED || settle->outcome == OUTCOME_RELEASE)
+        return retry_message(b, m, settle);
+    return settle_message(b, leader_queue_of(m->queue), m,
+                          settle->outcome == OUTCOME_ACK);
+}
+
+/* Stores the consumer's reason with the message, which may now be in the dead-letter
+ * queue. Returns false if the message is gone or has no history, or if the text is
+ * invalid. */
+static bool
+store_reason(struct broker *b,
+             const struct queue *q,
+             const struct settle_fields *settle)
+{
+    const struct queue *target = queue_dead_target(b->state, q);
+    struct message *m = queue_message(q, &settle->id);
+    struct slice text = blob_slice(settle->reason);
+    if (m == NULL && target != NULL)
+        m = queue_message(target, &settle->id);
+    if (m == NULL || m->history == NULL || !msg_history_is_text(text))
+        return false;
+    struct record record;
+    record.type = RECORD_REASON;
+    record.queue = m->queue->number;
+    record.reason = (struct record_reason){m->id, text};
+    batch_begin(b, false);
+    msg_history_set_text(b->state, m, text);
+    batch_add(b, leader_queue_of(m->queue), &record);
+    return true;
+}
+
+uint64_t
+settle_apply(struct broker *b,
+             struct client *c,
+             struct message *m,
+             const struct settle_fields *settle)
+{
+    consumer_message_leaves(c->consumer, m);
+    if (settle->is_undeliverable_here && c->is_link)
+        selective_exclude(b, c->consumer, &m->id);
+    uint64_t required_batch = apply_outcome(b, m, settle);
+    if (settle->reason == NULL)
+        return required_batch;
+    failures_set_text(c->lq, settle->reason);
+    return store_reason(b, c->lq->queue, settle) ? batch_open_number(b)
+                                                 : required_batch;
+}
+
+void
+settle_record_response(struct broker *b, struct client *c)
+{
+    c->consumer->settled_ms = b->clock.time_ms;
+    if (c->consumer->stalls > 0) {
+        ack_timeout_end_stall(b, c->consumer);
+        dispatch_soon(b, c->lq);
+    }
+}
+
+void
+settle_handle(struct broker *b, struct client *c, struct request *r)
+{
+    struct message *m = NULL;
+    unsigned code = check(c, r, &m);
+    settle_record_response(b, c);
+    if (code != 0) {
+        reply_refuse(b, c, r, code, batch_required_for_read(b));
+        consumer_update(b, c->consumer);
+        return;
+    }
+    uint64_t required_batch = settle_apply(b, c, m, &r->settle);
+    reply_id(b, c, r, &r->settle.id, required_batch);
+    consumer_update(b, c->consumer);
+    dispatch(b, c->lq);
+}
+
+void
+capacity_handle(struct broker *b, struct client *c, struct request *r)
+{
+    struct session *x = c->consumer->session;
+    if (!session_allows_capacity(c, r->capacity)) {
+        reply_refuse(b, c, r, FAILURE_CAPACITY, batch_required_for_read(b));
+        return;
+    }
+    batch_begin(b, false);
+    session_set_capacity(b->state, x, r->capacity);
+    struct record_session fields = {.session = x->number, .capacity = r->capacity};
+    batch_add_session(b, c->lq, RECORD_SESSION_CAPACITY, &fields);
+    /* An unsent message that waits to be delivered alone (broker/delivery/isolation.h) returns
+     * to the ready queue if it exceeds the new capacity. */
+    if (x->unacked_count > r->capacity)
+        isolation_cancel(b, c->consumer);
+    if (c->consumer->stalls > 0)
+        ack_timeout_end_stall(b, c->consumer);
+    reply_ok(b, c, r, REPLY_STATUS, batch_open_number(b));
+    consumer_update(b, c->consumer);
+    dispatch(b, c->lq);
+}
+
+void
+logout_handle(struct broker *b, struct client *c, struct request *r)
+{
+    struct leader_queue *lq = c->lq;
+    session_logout(b, c);
+    r->reply.after = AFTER_LOGOUT;
+    reply_ok(b, c, r, REPLY_LOGOUT, batch_open_number(b));
+    client_free(b, c);
+    dispatch(b, lq);
+}

@@ -1,0 +1,472 @@
+/* Publishes messages. The reply for a durable message waits for the commit of its
+ * record.
+ *
+ * A durability-0 message has no record, but its id must still be lower than the ids of
+ * any later leader. A new leader's ids start LIMIT_ID_AHEAD_MS after the last committed
+ * timestamp, so clients must not see an id with a later time. If the log is idle, the
+ * broker therefore commits a NOOP record to advance that timestamp. It normally does so
+ * early enough that no reply has to wait for the NOOP. */
+#include "broker/publish/publish.h"
+
+#include "broker/publish/content_dedup.h"
+#include "broker/publish/copy.h"
+#include "broker/delivery/delay.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/topic/fanout.h"
+#include "broker/internal.h"
+#include "broker/outbox.h"
+#include "broker/publish/producer.h"
+#include "broker/tenant/publish_rate.h"
+#include "broker/tenant/storage_quota.h"
+#include "queue/message/dedup.h"
+#include "queue/message/producer.h"
+
+#include <assert.h>
+
+#define ID_MARGIN_MS   200
+#define CLOCK_AFTER_MS (LIMIT_ID_AHEAD_MS / 2)
+/* The maximum that one message adds to an entry besides its body, key and attributes: the other
+ * fields of its PUBLISH record, and the TOPIC_TRIM record that may follow it. */
+#define MESSAGE_OVERHEAD_BYTES                                                         \
+    (3 * BATCH_RECORD_FIXED_BYTES + DEDUP_BYTES + ENVELOPE_BYTES)
+
+_Static_assert(BATCH_GROUP_MAX_BYTES == 15u << 19,
+               "the text of FAILURE_REQUEST_SIZE and the man pages specify 7.5 MiB");
+
+/* Returns true if the message's fields are valid. The protocols have already rejected
+ * invalid messages with their own errors. The broker checks again, because a message
+ * that a protocol let through by mistake would fail an assertion in the replicated
+ * state. */
+static bool
+has_valid_fields(const struct publish_fields *publish)
+{
+    const struct message_fields *f = &publish->fields;
+    return message_fields_are_valid(f) &&
+           (publish->dedup_size == 0 || f->durability > 0) &&
+           (publish->producer.seq == 0 ||
+            producer_sequence_is_valid(&publish->producer, f)) &&
+           publish->body->size >= (uint64_t)f->key_size + f->attributes_size;
+}
+
+static struct slice
+key_of(const struct publish_fields *publish)
+{
+    const struct message_fields *f = &publish->fields;
+    return slice_of(publish->body->data + publish->body->size - f->attributes_size -
+                        f->key_size,
+                    f->key_size);
+}
+
+static const struct dedup *
+find_dedup(const struct broker *b,
+           const struct queue *q,
+           const struct publish_fields *publish)
+{
+    uint8_t buffer[DEDUP_SCOPED_BYTES];
+    uint64_t now_ms = b->clock.time_ms;
+    return dedup_find(
+        q, dedup_scoped_id(q, publish_dedup(publish), key_of(publish), now_ms, buffer),
+        now_ms);
+}
+
+const struct dedup *
+publish_find_original(const struct broker *b,
+                      const struct queue *q,
+                      const struct publish_fields *publish)
+{
+    return publish->dedup_size == 0 ? NULL : find_dedup(b, q, publish);
+}
+
+bool
+publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes)
+{
+    total_bytes += (uint64_t)count * MESSAGE_OVERHEAD_BYTES;
+    if (q->topic != NULL)
+        total_bytes += fanout_max_bytes(q, count);
+    return total_bytes <= BATCH_GROUP_MAX_BYTES;
+}
+
+static void
+apply_default_durability(const struct queue *q, struct publish_fields *publish)
+{
+    struct message_fields *f = &publish->fields;
+    f->durability = (uint8_t)q->settings[SETTING_DEFAULT_DURABILITY];
+    if (f->durability == 0 && q->topic != NULL) {
+        f->durability = 1; /* Topic messages are always logged. */
+    } else if (f->durability == 0) {
+        /* A durability-0 message is not logged, so a new leader could not detect a
+         * duplicate. Drop the fields that serve that purpose. */
+        publish->producer.seq = 0;
+        publish->dedup_size = 0;
+    }
+}
+
+void
+publish_apply_defaults(struct broker *b,
+                       const struct queue *q,
+                       struct publish_fields *publish)
+{
+    if (publish->uses_default_delay)
+        publish->fields.delay_secs = (uint32_t)q->settings[SETTING_DELAY_SECS];
+    if (publish->uses_default_durability)
+        apply_default_durability(q, publish);
+    if (q->settings[SETTING_CONTENT_DEDUP] != 0)
+        content_dedup_set_id(b, publish);
+}
+
+unsigned
+publish_check_size(const struct queue *q, const struct publish_fields *publish)
+{
+    return publish->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES]
+               ? FAILURE_BODY_SIZE
+               : 0;
+}
+
+/* Returns 0 if the message's delay ends before the message expires. Otherwise returns an error code
+ * and stores its values in *ret_late. For a topic, fanout_check() must just have run. */
+static unsigned
+check_delay(const struct broker *b,
+            const struct leader_queue *lq,
+            const struct message_fields *f,
+            struct late_delay *ret_late)
+{
+    const struct queue *q = lq->queue;
+    ret_late->delay_ms = message_fields_ready_ms(f) - f->received_ms;
+    ret_late->lifetime_ms =
+        1000 * (q->topic != NULL ? fanout_retention_secs(b, lq)
+                                 : q->settings[SETTING_RETENTION_SECS]);
+    if (ret_late->lifetime_ms != 0 && ret_late->delay_ms >= ret_late->lifetime_ms)
+        return FAILURE_DELAY_RETENTION;
+    ret_late->lifetime_ms = f->ttl_ms;
+    return f->ttl_ms != 0 && ret_late->delay_ms >= f->ttl_ms ? FAILURE_DELAY_TTL : 0;
+}
+
+void
+publish_explain(const struct broker *b,
+                const struct leader_queue *lq,
+                const struct publish_fields *publish,
+                unsigned code,
+                struct late_delay *ret_late)
+{
+    if (failure_is_late_delay(code))
+        (void)check_delay(b, lq, &publish->fields, ret_late);
+}
+
+struct memory_charge
+publish_charge(const struct publish_fields *publish)
+{
+    uint64_t dedup_bytes = publish->dedup_size > 0 ? DEDUP_COST_BYTES : 0;
+    uint64_t bytes = publish->body->size + dedup_bytes +
+                     (publish->producer.seq != 0 ? PRODUCER_PUBLISH_COST_BYTES : 0);
+    return (struct memory_charge){
+        .resident_bytes = message_max_cost_bytes(bytes, publish->fields.durability > 0),
+        .stored_bytes = publish->body->size + dedup_bytes + MESSAGE_COST_BYTES,
+        .dedup_bytes = dedup_bytes,
+    };
+}
+
+/* Checks the shares of the disk for a durable message of cost_bytes. */
+static unsigned
+check_disk(const struct broker *b,
+           const struct leader_queue *lq,
+           struct tenant *tenant,
+           uint64_t cost_bytes)
+{
+    const struct queue *q = lq->queue;
+    if (disk_space_has_shares(b, q)) {
+        unsigned code = storage_quota_check_disk(
+            b, tenant, q, b->memory.pending.stored_bytes + cost_bytes);
+        if (code != 0)
+            return code;
+        if (!disk_space_allows(b, q, lq->admitted.disk_bytes + cost_bytes))
+            return FAILURE_NO_DISK_SPACE;
+    }
+    return b->is_full ? FAILURE_NO_DISK_SPACE : 0;
+}
+
+/* The disk is checked before the memory, because a full disk also fills the memory. */
+unsigned
+publish_check_capacity(const struct broker *b,
+                       const struct leader_queue *lq,
+                       struct tenant *tenant,
+                       const struct publish_fields *publish)
+{
+    const struct queue *q = lq->queue;
+    if (!publish_fits_entry(q, 1, publish->body->size))
+        return FAILURE_REQUEST_SIZE;
+    if (q->counts.messages + lq->admitted.messages >= q->settings[SETTING_MAX_MESSAGES])
+        return FAILURE_QUEUE_FULL;
+    uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
+    uint64_t added_bytes = lq->presettled_bytes + lq->admitted.memory_bytes + cost;
+    if (queue_memory_bytes(q) + added_bytes > q->settings[SETTING_MAX_MESSAGES_MEMORY])
+        return FAILURE_QUEUE_MEMORY;
+    if (!has_valid_fields(publish))
+        return FAILURE_INTERNAL;
+    if (q->topic != NULL && publish->has_bad_labels)
+        return FAILURE_LABELS;
+    unsigned code = publish->fields.durability > 0 || q->topic != NULL
+                        ? check_disk(b, lq, tenant, cost)
+                        : 0;
+    if (code != 0)
+        return code;
+    if (memory_queue_used_bytes(q) + added_bytes > memory_queue_max_bytes(b, q))
+        return FAILURE_QUEUE_MEMORY;
+    struct memory_charge charge = publish_charge(publish);
+    code = q->topic != NULL ? fanout_check(b, lq, tenant, publish, charge)
+                            : memory_admit(b, tenant, charge);
+    const struct message_fields *f = &publish->fields;
+    if ((f->delay_secs == 0 && f->delay_rest_ms == 0) || code != 0 ||
+        publish->allows_late_delay)
+        return code;
+    struct late_delay late;
+    return check_delay(b, lq, f, &late);
+}
+
+unsigned
+publish_check(const struct broker *b,
+              const struct client *c,
+              const struct publish_fields *publish)
+{
+    assert(publish->body != NULL);
+    const struct queue *q = c->lq->queue;
+    if (c->type != QUEUE_COPY && publish_find_original(b, q, publish) != NULL)
+        return 0; /* A duplicate needs no capacity. */
+    unsigned code =
+        publish_rate_admit(b, c->tenant, 1, publish->body->size, publish->may_overdraw);
+    if (code == 0)
+        code = publish_check_size(q, publish);
+    if (code != 0)
+        return code;
+    if (c->type == QUEUE_COPY)
+        return b->memory.has_pressure ? FAILURE_NO_MEMORY : 0;
+    return publish_check_capacity(b, c->lq, c->tenant, publish);
+}
+
+static struct slice
+add_record(struct broker *b,
+           struct leader_queue *lq,
+           const struct record_publish *publish)
+{
+    struct record record;
+    record.type = RECORD_PUBLISH;
+    record.queue = lq->queue->number;
+    record.publish = *publish;
+    return batch_add(b, lq, &record);
+}
+
+/* Returns the batch that must commit before clients may see the id of a durability-0
+ * message. */
+static uint64_t
+required_batch_for_id(struct broker *b, const struct uuid *id)
+{
+    uint64_t committed_ms = b->batches.committed_ms;
+    if (uuid7_ms(id) > committed_ms + LIMIT_ID_AHEAD_MS - ID_MARGIN_MS)
+        b->volatile_batch = batch_barrier(b);
+    else if (b->clock.time_ms > committed_ms + CLOCK_AFTER_MS && batch_is_idle(b))
+        batch_barrier(b);
+    return b->volatile_batch;
+}
+
+struct uuid
+publish_message(struct broker *b,
+                struct leader_queue *lq,
+                const struct tenant *tenant,
+                struct publish_fields *publish,
+                uint64_t *ret_required_batch)
+{
+    struct queue *q = lq->queue;
+    struct blob *body = publish->body;
+    const struct message_fields *f = &publish->fields;
+    uint32_t body_size = body->size - f->key_size - f->attributes_size;
+    struct record_publish record = {
+        .id = clock_message_id(&b->clock),
+        .order = q->next_order,
+        .fields = publish->fields,
+    };
+    record.fields.received_ms = b->clock.time_ms;
+    record.fields.account = tenant->account;
+    record_publish_set_body(&record, slice_of(body->data + body_size, f->key_size),
+                            slice_of(body->data, body_size));
+    record_publish_set_attributes(
+        &record, f->attributes_kind,
+        slice_of(body->data + body_size + f->key_size, f->attributes_size));
+    uint8_t scoped[DEDUP_SCOPED_BYTES];
+    if (publish->dedup_size > 0)
+        record.dedup = dedup_scoped_id(q, publish_dedup(publish), record.key,
+                                       b->clock.time_ms, scoped);
+    if (publish->producer.seq != 0)
+        record.producer = publish->producer;
+    q->totals.received++;
+    q->totals.received_bytes += body_size;
+    if (q->topic != NULL) {
+        struct labels labels = publish_labels(publish);
+        publish->body = NULL;
+        fanout_publish(b, lq, publish, body, &record, &labels);
+        blob_put(body);
+        *ret_required_batch = batch_open_number(b);
+        return record.id;
+    }
+    publish->body = NULL;
+    struct message *m;
+    if (f->durability > 0) {
+        batch_begin(b, f->durability == 2);
+        m = queue_publish(b->state, q, &record, body);
+        reply_log_add_body_ref(b, publish, add_record(b, lq, &record), body_size);
+        *ret_required_batch = batch_open_number(b);
+    } else {
+        m = queue_publish(b->state, q, &record, body);
+        *ret_required_batch = required_batch_for_id(b, &record.id);
+    }
+    delay_message_waits(b, lq, m);
+    return record.id;
+}
+
+void
+publish_dispatch(struct broker *b, struct leader_queue *lq)
+{
+    if (lq->queue->topic != NULL)
+        dispatch_dirty(b);
+    else
+        dispatch(b, lq);
+}
+
+/* Returns the result of a publish that repeats the stored message `id`. */
+static struct publish_result
+duplicate_of(struct broker *b, const struct uuid *id, bool is_retry)
+{
+    return (struct publish_result){
+        .is_duplicate = !is_retry, .id = *id, .required_batch = batch_barrier(b)};
+}
+
+static struct publish_result
+reject(struct broker *b, const struct client *c, unsigned code)
+{
+    rejections_add(b, c->lq->queue, code, 1);
+    return (struct publish_result){.code = code,
+                                   .required_batch = batch_required_for_read(b)};
+}
+
+/* Stores a message that has passed publish_check(), unless it is a duplicate. */
+static struct publish_result
+store(struct broker *b, struct client *c, struct publish_fields *publish)
+{
+    const struct dedup *first = publish_find_original(b, c->lq->queue, publish);
+    if (first != NULL)
+        return duplicate_of(b, &first->id, false);
+    struct publish_result result = {.is_stored = true};
+    result.id = publish_message(b, c->lq, c->tenant, publish, &result.required_batch);
+    return result;
+}
+
+static void
+reply_and_dispatch(struct broker *b,
+                   struct client *c,
+                   struct request *r,
+                   struct publish_result result)
+{
+    if (result.is_duplicate)
+        r->reply.number = 1;
+    if (result.code != 0)
+        reply_refuse(b, c, r, result.code, result.required_batch);
+    else
+        reply_id(b, c, r, &result.id, result.required_batch);
+    if (result.is_stored)
+        publish_dispatch(b, c->lq);
+}
+
+void
+publish_accept(struct broker *b,
+               struct client *c,
+               struct request *r,
+               struct publish_fields *publish)
+{
+    if (c->type == QUEUE_COPY) {
+        r->reply.number = copy_publish(b, c->lq, publish);
+        reply_ok(b, c, r, REPLY_SUBSCRIBERS, BATCH_NONE);
+        return;
+    }
+    reply_and_dispatch(b, c, r, store(b, c, publish));
+}
+
+/* Checks the sequence number of a publish. Returns true if the caller must continue
+ * with the publish as usual. Otherwise stores the result of the publish in *ret_result.
+ *
+ * A client may retry a publish that was never stored. If a later publish of the same
+ * producer has been stored meanwhile, the retry is rejected. Storing the retry would
+ * break the order of the producer's messages. */
+static bool
+admit_sequence(struct broker *b,
+               struct client *c,
+               struct publish_fields *publish,
+               struct publish_result *ret_result)
+{
+    struct uuid id;
+    if (c->producer == NULL) {
+        *ret_result = reject(b, c, FAILURE_SEQUENCE);
+        return false;
+    }
+    enum producer_outcome outcome =
+        producer_outcome(c->producer, publish->producer.seq, &id);
+    if (outcome == PRODUCER_STORED) {
+        *ret_result = duplicate_of(b, &id, true);
+        return false;
+    }
+    if (outcome == PRODUCER_NEW ||
+        publish_find_original(b, c->lq->queue, publish) != NULL) {
+        producer_complete_sequence(b, c, &publish->producer);
+        return true;
+    }
+    unsigned code = FAILURE_OUTCOME_FORGOTTEN;
+    if (outcome == PRODUCER_OVERTAKEN && (code = publish_check(b, c, publish)) == 0)
+        code = FAILURE_OVERTAKEN;
+    *ret_result = reject(b, c, code);
+    return false;
+}
+
+/* Completes the fields of a publish and checks it. Returns true if the caller must accept the
+ * message. Otherwise stores the result of the publish in *ret_result. */
+static bool
+admit(struct broker *b,
+      struct client *c,
+      struct publish_fields *publish,
+      struct publish_result *ret_result)
+{
+    publish_apply_defaults(b, c->lq->queue, publish);
+    if (publish->producer.seq != 0 && !admit_sequence(b, c, publish, ret_result))
+        return false;
+    unsigned code = publish_check(b, c, publish);
+    if (code != 0)
+        *ret_result = reject(b, c, code);
+    return code == 0;
+}
+
+struct publish_result
+publish_one(struct broker *b, struct client *c, struct publish_fields *publish)
+{
+    struct publish_result result;
+    return admit(b, c, publish, &result) ? store(b, c, publish) : result;
+}
+
+/* Publishes an admitted message with may_overdraw, and replies with the time that its sender must wait. */
+static void
+accept_and_pace(struct broker *b, struct client *c, struct request *r)
+{
+    struct publish_result result = store(b, c, &r->publish);
+    r->reply.number = publish_rate_wait_ms(b, c->tenant);
+    reply_ok(b, c, r, REPLY_STATUS, result.required_batch);
+    publish_dispatch(b, c->lq);
+}
+
+void
+publish_handle(struct broker *b, struct client *c, struct request *r)
+{
+    struct publish_result result;
+    if (!admit(b, c, &r->publish, &result)) {
+        publish_explain(b, c->lq, &r->publish, result.code, &r->reply.late);
+        reply_and_dispatch(b, c, r, result);
+    } else if (r->publish.may_overdraw) {
+        accept_and_pace(b, c, r);
+    } else {
+        publish_accept(b, c, r, &r->publish);
+    }
+}

@@ -1,0 +1,70 @@
+/* Counts rejected publishes. The cost per rejection is bounded by REJECTION_ROWS. */
+#include "broker/publish/rejections.h"
+
+#include "broker/internal.h"
+
+void
+rejections_add(struct broker *b, struct queue *q, unsigned code, unsigned messages)
+{
+    struct rejections *r = &b->rejections;
+    uint32_t i = 0;
+    q->totals.rejected[rejection_reason_of(code)] += messages;
+    while (i < r->row_count &&
+           (r->rows[i].queue != q->number || r->rows[i].code != code))
+        i++;
+    if (i == REJECTION_ROWS) {
+        r->unlisted += messages;
+        return;
+    }
+    if (i == r->row_count)
+        r->rows[r->row_count++] = (struct rejection_row){q->number, code, 0};
+    r->rows[i].messages += messages;
+}
+
+bool
+broker_take_rejections(struct broker *b, struct rejections *ret_rejections)
+{
+    if (b->rejections.row_count == 0)
+        return false;
+    *ret_rejections = b->rejections;
+    b->rejections = (struct rejections){.row_count = 0};
+    return true;
+}
+
+enum rejection_reason
+rejection_reason_of(unsigned code)
+{
+    switch (code) {
+    case FAILURE_QUEUE_FULL:
+        return REJECTED_MAX_MESSAGES;
+    case FAILURE_QUEUE_MEMORY:
+        return REJECTED_QUEUE_MEMORY;
+    case FAILURE_NO_MEMORY:
+    case FAILURE_MEMORY_SHARE:
+        return REJECTED_NODE_MEMORY;
+    case FAILURE_NO_DISK_SPACE:
+        return REJECTED_DISK_FULL;
+    case FAILURE_BODY_SIZE:
+    case FAILURE_REQUEST_SIZE:
+        return REJECTED_TOO_LARGE;
+    case FAILURE_FILTER_RATE:
+        return REJECTED_QUOTA;
+    default:
+        return failure_is_quota(code) ? REJECTED_QUOTA : REJECTED_INVALID;
+    }
+}
+
+const char *
+rejection_reason_name(enum rejection_reason reason)
+{
+    static const char *const names[REJECTION_REASONS] = {
+        [REJECTED_MAX_MESSAGES] = "max_messages",
+        [REJECTED_QUEUE_MEMORY] = "queue_memory",
+        [REJECTED_NODE_MEMORY] = "node_memory",
+        [REJECTED_DISK_FULL] = "disk_full",
+        [REJECTED_QUOTA] = "quota",
+        [REJECTED_TOO_LARGE] = "too_large",
+        [REJECTED_INVALID] = "invalid",
+    };
+    return names[reason];
+}

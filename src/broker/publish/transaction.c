@@ -1,0 +1,500 @@
+/* Checks and applies transactions. The checks run from the cheapest to the most expensive, and
+ * queues are created only after every check that does not need them has passed.
+ *
+ * The sends get no credit for the space that the transaction's own acks will free. A transaction
+ * is thus admitted only if its sends would also be admitted one after another. */
+#include "broker/publish/transaction.h"
+
+#include "base/mem.h"
+#include "broker/tenant/authz.h"
+#include "broker/client/client.h"
+#include "broker/topic/fanout.h"
+#include "broker/internal.h"
+#include "broker/client/link.h"
+#include "broker/outbox.h"
+#include "broker/publish/publish.h"
+#include "broker/tenant/publish_rate.h"
+#include "broker/delivery/settle.h"
+#include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
+#include "rpc/transaction.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* An upper bound on the records that create a queue or topic, including the audit event. */
+#define CREATION_BYTES 4096
+
+_Static_assert(LIMIT_TRANSACTION_BYTES <= BATCH_GROUP_MAX_BYTES,
+               "a transaction must fit in one log entry");
+
+/* The state of handling one transaction. */
+struct commit {
+    struct broker *b;
+    struct request *r;
+    struct transaction *t;
+    struct credential credential;
+    struct actor actor;
+    struct tenant *tenant;
+    /* The queue or topic of each target, or NULL if it does not exist yet. */
+    struct leader_queue **queues;
+    bool is_sync;
+};
+
+static struct leader_queue *
+queue_of(const struct commit *x, uint32_t send)
+{
+    return x->queues[x->t->sends[send].target];
+}
+
+/* Records in the reply which send has caused the error `code`, and returns the code. */
+static unsigned
+fail_send(const struct commit *x, uint32_t send, unsigned code)
+{
+    x->r->reply.number = send + 1;
+    if (queue_of(x, send) != NULL)
+        rejections_add(x->b, queue_of(x, send)->queue, code, 1);
+    return code;
+}
+
+static unsigned
+fail_target(const struct commit *x, uint32_t target, unsigned code)
+{
+    for (uint32_t i = 0; i < x->t->send_count; i++)
+        if (x->t->sends[i].target == target)
+            return fail_send(x, i, code);
+    return code;
+}
+
+/* --- Settlements --- */
+
+/* Returns the logged-in consumer that settlement i names, or NULL. */
+static struct client *
+consumer_client(const struct commit *x, uint32_t i)
+{
+    const struct rpc_msg *rpc = &x->r->rpc;
+    struct client *c = client_find(
+        x->b, rpc->origin,
+        rpc_client_id(rpc_connection(rpc->conn), x->t->settlements[i].client));
+    return c != NULL && c->phase == CLIENT_OPEN && c->consumer != NULL ? c : NULL;
+}
+
+static int
+compare_addresses(const void *a, const void *b)
+{
+    uintptr_t x = *(const uintptr_t *)a;
+    uintptr_t y = *(const uintptr_t *)b;
+    return (x > y) - (x < y);
+}
+
+/* Sorts the array, and returns true if it contains an address twice. */
+static bool
+has_repetition(uintptr_t *addresses, uint32_t count)
+{
+    qsort(addresses, count, sizeof *addresses, compare_addresses);
+    for (uint32_t i = 1; i < count; i++)
+        if (addresses[i] == addresses[i - 1])
+            return true;
+    return false;
+}
+
+/* Checks that each settlement refers to a different delivery that is still in flight. Returns 0 or
+ * an error code. */
+static unsigned
+check_settlements(struct commit *x)
+{
+    uint32_t count = x->t->settlement_count;
+    if (count == 0)
+        return 0;
+    uintptr_t *messages = mem_calloc(count, sizeof *messages);
+    unsigned code = 0;
+    for (uint32_t i = 0; i < count && code == 0; i++) {
+        const struct settle_fields *settle = &x->t->settlements[i].settle;
+        const struct client *c = consumer_client(x, i);
+        const struct message *m = c == NULL ? NULL : settle_find_delivery(c, settle);
+        code = m == NULL ? FAILURE_DELIVERY_ENDED : settle_check_outcome(c, m, settle);
+        x->is_sync = x->is_sync || (m != NULL && m->fields.durability == 2);
+        messages[i] = (uintptr_t)m;
+    }
+    if (code == 0 && has_repetition(messages, count))
+        code = FAILURE_DELIVERY_ENDED;
+    mem_free(messages);
+    return code;
+}
+
+/* Marks the deliveries of a transaction that has failed with `code` if one of its targets is full or
+ * unavailable. The retries that follow then use up no attempts (broker/delivery/retry.c). */
+static void
+mark_awaiting_target(const struct commit *x, unsigned code)
+{
+    enum failure_kind kind = failure_kind(code);
+    if (x->r->reply.number == 0 ||
+        (kind != FAILURE_KIND_FULL && kind != FAILURE_KIND_SERVER))
+        return;
+    for (uint32_t i = 0; i < x->t->settlement_count; i++) {
+        const struct client *c = consumer_client(x, i);
+        struct message *m =
+            c == NULL ? NULL : settle_find_delivery(c, &x->t->settlements[i].settle);
+        if (m != NULL)
+            m->awaits_target = true;
+    }
+}
+
+/* --- Targets --- */
+
+/* Returns the parameters with which a link would attach to target i. */
+static struct link_fields
+link_of(const struct commit *x, uint32_t i)
+{
+    const struct transaction_target *target = &x->t->targets[i];
+    struct link_fields link = {
+        .name_size = target->name_size,
+        .actor = x->actor,
+        .key = x->credential.key,
+        .generation = x->credential.generation,
+        .may_create = target->may_create,
+        .may_share_topic_name = target->may_share_topic_name,
+        .options = target->options,
+        .verdict = target->verdict,
+    };
+    memcpy(link.name, target->name, target->name_size);
+    return link;
+}
+
+static struct leader_queue *
+find_target(const struct commit *x, uint32_t i)
+{
+    const struct transaction_target *target = &x->t->targets[i];
+    const struct queue *q =
+        state_queue_by_name(x->b->state, slice_of(target->name, target->name_size));
+    return q == NULL ? NULL : leader_queue_of(q);
+}
+
+/* Checks the permission for each target and looks it up. Returns 0 or an error code. */
+static unsigned
+check_targets(struct commit *x)
+{
+    for (uint32_t i = 0; i < x->t->target_count; i++) {
+        struct link_fields link = link_of(x, i);
+        struct leader_queue *lq = find_target(x, i);
+        /* x->tenant is NULL if the sender is a consumer that logged in with a queue
+         * password. Such a password does not allow publishing. */
+        unsigned code = x->tenant == NULL
+                            ? FAILURE_DENIED
+                            : link_check_target(x->b, &link, ROLE_PUBLISHER,
+                                                lq == NULL ? NULL : lq->queue);
+        if (code != 0)
+            return fail_target(x, i, code);
+        x->queues[i] = lq;
+    }
+    return 0;
+}
+
+static unsigned
+create_targets(struct commit *x)
+{
+    for (uint32_t i = 0; i < x->t->target_count; i++) {
+        if (x->queues[i] != NULL)
+            continue;
+        struct link_fields link = link_of(x, i);
+        unsigned code = find_target(x, i) != NULL ? 0 : link_create_target(x->b, &link);
+        if (code != 0)
+            return fail_target(x, i, code);
+        x->queues[i] = find_target(x, i);
+    }
+    return 0;
+}
+
+/* Returns true if the transaction's records fit in one log entry, and its topics have few enough
+ * subscriptions. A target that does not exist yet counts as a topic without subscriptions. */
+static bool
+is_small_enough(const struct commit *x)
+{
+    const struct transaction *t = x->t;
+    uint64_t size_bytes = 0;
+    uint64_t copies = 0;
+    for (uint32_t i = 0; i < t->target_count; i++) {
+        if (x->queues[i] == NULL)
+            size_bytes += CREATION_BYTES;
+        else if (x->queues[i]->queue->topic != NULL)
+            size_bytes += fanout_max_bytes(x->queues[i]->queue, 0);
+    }
+    for (uint32_t i = 0; i < t->send_count; i++) {
+        const struct leader_queue *lq = queue_of(x, i);
+        size_bytes += transaction_send_bytes(&t->sends[i].publish);
+        if (lq != NULL && lq->queue->topic == NULL)
+            continue;
+        /* A topic message also has an envelope, and may cause a TOPIC_TRIM record. */
+        size_bytes +=
+            ENVELOPE_HEADER_BYTES + ENVELOPE_ORIGIN_BYTES + BATCH_RECORD_FIXED_BYTES;
+        if (lq == NULL)
+            continue;
+        size_bytes += fanout_max_bytes(lq->queue, 1) - fanout_max_bytes(lq->queue, 0);
+        copies += lq->queue->topic->subscription_count;
+    }
+    for (uint32_t i = 0; i < t->settlement_count; i++)
+        size_bytes += transaction_settlement_bytes(&t->settlements[i].settle);
+    return size_bytes <= BATCH_GROUP_MAX_BYTES && copies <= LIMIT_TRANSACTION_COPIES;
+}
+
+/* --- Sends --- */
+
+static void
+apply_defaults(const struct commit *x,
+               const struct queue *q,
+               struct publish_fields *publish)
+{
+    struct message_fields *f = &publish->fields;
+    publish->producer.seq = 0;
+    if (!x->t->is_plain_publish) {
+        if (publish->uses_default_durability)
+            f->durability = (uint8_t)q->settings[SETTING_DEFAULT_DURABILITY];
+        publish->uses_default_durability = false;
+        if (f->durability == 0)
+            f->durability = 1;
+    }
+    publish_apply_defaults(x->b, q, publish);
+}
+
+/* Applies the settings of the targets to the sends. Returns 0, or an error code if the ids that
+ * content-dedup has added make the transaction too large. */
+static unsigned
+complete_sends(const struct commit *x)
+{
+    bool has_grown = false;
+    for (uint32_t i = 0; i < x->t->send_count; i++) {
+        struct publish_fields *publish = &x->t->sends[i].publish;
+        uint8_t dedup_size = publish->dedup_size;
+        apply_defaults(x, queue_of(x, i)->queue, publish);
+        has_grown = has_grown || publish->dedup_size > dedup_size;
+    }
+    return has_grown && !is_small_enough(x) ? FAILURE_TRANSACTION_SIZE : 0;
+}
+
+/* A real transaction never overdraws a rate quota, because its client learns that the commit failed. */
+static bool
+may_overdraw(const struct transaction *t)
+{
+    return t->is_plain_publish && t->send_count == 1 &&
+           t->sends[0].publish.may_overdraw;
+}
+
+/* If send i repeats a message that its queue or topic has already stored, sets the send's id to
+ * that of the original message and returns true. Otherwise zeroes the id. */
+static bool
+resolve_duplicate(const struct commit *x, uint32_t i)
+{
+    struct transaction_send *send = &x->t->sends[i];
+    const struct dedup *original =
+        publish_find_original(x->b, queue_of(x, i)->queue, &send->publish);
+    send->id = original != NULL ? original->id : (struct uuid){{0}};
+    return original != NULL;
+}
+
+/* Resolves the duplicates, and charges the other sends to the
+ * tenant's rate quotas. Returns 0 or an error code. */
+static unsigned
+admit_rate(struct commit *x)
+{
+    uint32_t last = 0;
+    unsigned messages = 0;
+    uint64_t size_bytes = 0;
+    for (uint32_t i = 0; i < x->t->send_count; i++) {
+        struct publish_fields *publish = &x->t->sends[i].publish;
+        queue_of(x, i)->used_ms = x->b->clock.time_ms;
+        x->is_sync = x->is_sync || publish->fields.durability == 2;
+        if (resolve_duplicate(x, i))
+            continue;
+        last = i;
+        messages++;
+        size_bytes += publish->body->size;
+    }
+    unsigned code = messages == 0 ? 0
+                                  : publish_rate_admit(x->b, x->tenant, messages,
+                                                       size_bytes, may_overdraw(x->t));
+    return code == 0 ? 0 : fail_send(x, last, code);
+}
+
+static void
+admit_message(struct leader_queue *lq, uint64_t cost_bytes)
+{
+    lq->admitted.messages++;
+    lq->admitted.memory_bytes += cost_bytes;
+    lq->admitted.disk_bytes += cost_bytes;
+}
+
+/* Counts a send that has just passed publish_check_capacity() as stored. For a topic, that check
+ * has left the results of the filters in lq->matches. */
+static void
+admit_send(struct broker *b,
+           struct leader_queue *lq,
+           const struct publish_fields *publish)
+{
+    const struct topic *t = lq->queue->topic;
+    uint64_t cost_bytes = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
+    struct memory_charge charge = publish_charge(publish);
+    if (t != NULL)
+        charge = fanout_charge(b, lq, publish, charge);
+    b->memory.pending.resident_bytes += charge.resident_bytes;
+    b->memory.pending.stored_bytes += charge.stored_bytes;
+    b->memory.pending.dedup_bytes += charge.dedup_bytes;
+    lq->admitted.memory_bytes += charge.dedup_bytes;
+    if (t == NULL) {
+        admit_message(lq, cost_bytes);
+        return;
+    }
+    lq->admitted.disk_bytes += cost_bytes;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct queue *q = t->subscriptions[i]->queue;
+        if (q != NULL && subscription_is_selected(t, i, lq->matches))
+            admit_message(leader_queue_of(q), cost_bytes);
+    }
+}
+
+/* Reverses all calls of admit_send(). */
+static void
+clear_admitted(const struct commit *x)
+{
+    x->b->memory.pending = (struct memory_charge){0};
+    for (uint32_t i = 0; i < x->t->target_count; i++) {
+        const struct topic *t = x->queues[i]->queue->topic;
+        x->queues[i]->admitted = (struct admitted){0};
+        for (uint32_t k = 0; t != NULL && k < t->subscription_count; k++)
+            if (t->subscriptions[k]->queue != NULL)
+                leader_queue_of(t->subscriptions[k]->queue)->admitted =
+                    (struct admitted){0};
+    }
+}
+
+/* Checks that the queues and topics can accept all sends together. A send that repeats an earlier
+ * send of the same transaction is counted like a new message. Returns 0 or an error code. */
+static unsigned
+check_capacity(const struct commit *x)
+{
+    unsigned code = 0;
+    for (uint32_t i = 0; i < x->t->send_count && code == 0; i++) {
+        const struct publish_fields *publish = &x->t->sends[i].publish;
+        struct leader_queue *lq = queue_of(x, i);
+        if (!uuid_is_zero(&x->t->sends[i].id))
+            continue; /* A duplicate needs no capacity. */
+        code = publish_check_size(lq->queue, publish);
+        if (code == 0)
+            code = publish_check_capacity(x->b, lq, x->tenant, publish);
+        publish_explain(x->b, lq, publish, code, &x->r->reply.late);
+        if (code == 0)
+            admit_send(x->b, lq, publish);
+        else
+            (void)fail_send(x, i, code);
+    }
+    clear_admitted(x);
+    return code;
+}
+
+/* --- The request --- */
+
+/* Returns 0 if the whole transaction can be applied now, or else an error code. */
+static unsigned
+check(struct commit *x)
+{
+    unsigned code = x->r->code;
+    if (code == 0)
+        code = check_targets(x);
+    if (code == 0)
+        code = check_settlements(x);
+    if (code == 0 && !is_small_enough(x))
+        code = FAILURE_TRANSACTION_SIZE;
+    if (code == 0)
+        code = create_targets(x);
+    if (code == 0)
+        code = complete_sends(x);
+    if (code == 0)
+        code = admit_rate(x);
+    return code == 0 ? check_capacity(x) : code;
+}
+
+static void
+apply(const struct commit *x)
+{
+    struct transaction *t = x->t;
+    uint64_t required_batch;
+    for (uint32_t i = 0; i < t->send_count; i++) {
+        struct transaction_send *send = &t->sends[i];
+        if (uuid_is_zero(&send->id) && !resolve_duplicate(x, i))
+            send->id = publish_message(x->b, queue_of(x, i), x->tenant, &send->publish,
+                                       &required_batch);
+    }
+    for (uint32_t i = 0; i < t->settlement_count; i++) {
+        const struct settle_fields *settle = &t->settlements[i].settle;
+        struct client *c = consumer_client(x, i);
+        (void)settle_apply(x->b, c, settle_find_delivery(c, settle), settle);
+        /* The consumer's gateway must see the reply before a redelivery of the message. */
+        c->last_required_batch = batch_open_number(x->b);
+    }
+}
+
+/* Updates the transaction's consumers and dispatches its queues. The caller replies
+ * first, so that the records that dispatching adds need not fit in the transaction's
+ * log entry. The request is still valid here, because its reply waits in the outbox for
+ * a commit. */
+static void
+dispatch_all(const struct commit *x, bool is_committed)
+{
+    const struct transaction *t = x->t;
+    for (uint32_t i = 0; i < t->settlement_count; i++) {
+        struct client *c = consumer_client(x, i);
+        if (c == NULL ||
+            (i > 0 && t->settlements[i].client == t->settlements[i - 1].client))
+            continue;
+        settle_record_response(x->b, c);
+        consumer_update(x->b, c->consumer);
+        dispatch_soon(x->b, c->lq);
+    }
+    for (uint32_t i = 0; is_committed && i < t->target_count; i++)
+        if (x->queues[i]->queue->topic == NULL)
+            dispatch_soon(x->b, x->queues[i]);
+    dispatch_dirty(x->b);
+}
+
+void
+transaction_handle(struct broker *b, struct client *c, struct request *r)
+{
+    struct transaction *t = r->transaction;
+    struct commit x = {
+        .b = b,
+        .r = r,
+        .t = t,
+        .credential = c != NULL ? client_credential(c) : t->credential,
+        .actor = t->actor,
+        .queues = mem_calloc(t->target_count + 1, sizeof *x.queues),
+    };
+    if (c != NULL && c->key != KEY_NONE)
+        authz_actor(b, c, &x.actor);
+    x.tenant = tenant_of_key(b->state, x.credential.key, NULL);
+    work_set_tenant(b, x.tenant);
+    work_charge(b, WORK_DECISION_STEPS *
+                       (t->target_count + t->send_count + t->settlement_count));
+    unsigned code = check(&x);
+    batch_tie(b, code == 0 && x.is_sync);
+    if (code == 0)
+        apply(&x);
+    else
+        mark_awaiting_target(&x, code);
+    if (code == 0 && may_overdraw(t))
+        r->reply.number = publish_rate_wait_ms(b, x.tenant);
+    uint64_t batch = batch_barrier(b);
+    if (code == 0)
+        reply_ok(b, c, r, REPLY_STATUS, batch);
+    else
+        reply_refuse(b, c, r, code, batch);
+    batch_untie(b);
+    b->transactions.committed += code == 0 && !t->is_plain_publish;
+    b->transactions.rejected += code != 0 && !t->is_plain_publish;
+    dispatch_all(&x, code == 0);
+    mem_free(x.queues);
+}
+
+struct transaction_totals
+broker_transaction_totals(const struct broker *b)
+{
+    return b->transactions;
+}

@@ -1,0 +1,141 @@
+/* Changes access keys and converts them for the network threads. */
+#include "broker/tenant/access.h"
+
+#include "broker/tenant/authz.h"
+#include "broker/internal.h"
+#include "broker/admin/operate.h"
+#include "queue/record/record_check.h"
+#include "queue/topic/subscription.h"
+
+#include <string.h>
+
+/* The leader validated the rules, so parsing fails only if a newer version of Holdfast
+ * wrote rules that this version does not know. */
+void
+access_fill_key(struct access_key *key, const struct record_access *fields)
+{
+    const char *error = NULL;
+    key->id_size = (uint8_t)fields->id.size;
+    memcpy(key->id, fields->id.data, fields->id.size);
+    for (int i = 0; i < 2; i++) {
+        key->secret_size[i] = (uint8_t)fields->secrets[i].size;
+        if (fields->secrets[i].size > 0)
+            memcpy(key->secret[i], fields->secrets[i].data, fields->secrets[i].size);
+    }
+    key->until_ms = fields->until_ms;
+    key->generation = fields->generation;
+    key->number = fields->number;
+    key->quotas = fields->quotas;
+    if (access_rules_parse(fields->rules, key, &error) != ST_OK)
+        key->rule_count = 0;
+}
+
+struct access_keys *
+access_keys_of(const struct state *s, uint64_t now_ms)
+{
+    struct access_keys *set = access_keys_new((uint32_t)s->access.count);
+    struct access_key *key = set->keys;
+    for (struct tree_node *n = tree_first(&s->access); n != NULL; n = tree_next(n)) {
+        struct record_access fields =
+            CONTAINER_OF(n, struct stored_access, in_access)->fields;
+        if (fields.until_ms <= now_ms)
+            fields.secrets[1].size = 0;
+        else if (fields.until_ms < set->expires_ms)
+            set->expires_ms = fields.until_ms;
+        access_fill_key(key++, &fields);
+    }
+    access_keys_sort(set);
+    return set;
+}
+
+bool
+access_denies(const struct state *s,
+              const struct queue *q,
+              const struct access_verdict *verdict)
+{
+    bool is_dlq = q != NULL && queue_of_dlq(s, q) != NULL;
+    return is_dlq ? verdict->denies_dlq : verdict->denies_queue;
+}
+
+bool
+access_allows(const struct state *s,
+              const struct access_key *key,
+              const char *name,
+              uint8_t needed)
+{
+    struct access_verdict verdict;
+    if (!access_check(key, slice_from_text(name), needed, &verdict))
+        return false;
+    return (!verdict.denies_queue && !verdict.denies_dlq) ||
+           !access_denies(s, state_queue_by_name(s, slice_from_text(name)), &verdict);
+}
+
+static bool
+is_valid_token(struct slice text, size_t max)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t c = text.data[i];
+        bool is_valid = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
+                        (c >= '0' && c <= '9') || c == '-' || c == '_';
+        if (!is_valid)
+            return false;
+    }
+    return text.size > 0 && text.size <= max;
+}
+
+bool
+access_keeps_secret(const struct state *s, const struct record_access *access)
+{
+    const struct stored_access *old = access_find(s, access->id);
+    return old != NULL && slice_equal(old->fields.secrets[0], access->secrets[0]);
+}
+
+enum status
+broker_set_access(struct broker *b,
+                  const struct record_access *access,
+                  uint64_t *ret_batch)
+{
+    struct access_key key;
+    const char *error = NULL;
+    if (!b->is_leading)
+        return ST_NOTLEADER;
+    if (!is_valid_token(access->id, LIMIT_ACCESS_ID_BYTES) ||
+        !(is_valid_token(access->secrets[0], LIMIT_ACCESS_SECRET_BYTES) ||
+          access_keeps_secret(b->state, access)) ||
+        access_rules_parse(access->rules, &key, &error) != ST_OK)
+        return ST_INVALID;
+    if ((b->state->access.count >= LIMIT_ACCESS_KEYS ||
+         b->state->next_key == UINT32_MAX) &&
+        access_find(b->state, access->id) == NULL)
+        return ST_RANGE;
+    struct record record;
+    record.type = RECORD_ACCESS_SET;
+    record.queue = 0;
+    record.access = *access;
+    const struct stored_access *old = access_find(b->state, access->id);
+    record.access.generation = (old != NULL ? old->fields.generation : 0) +
+                               !access_keeps_secret(b->state, access);
+    record.access.quotas.is_exempt =
+        (access_permissions(&key, slice_from_text("*")) & ACCESS_ADMIN) != 0;
+    if (!record_decodes(&record))
+        return ST_CORRUPT;
+    *ret_batch = operate_apply(b, &record);
+    authz_keys_changed(b);
+    return ST_OK;
+}
+
+enum status
+broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch)
+{
+    if (!b->is_leading)
+        return ST_NOTLEADER;
+    if (access_find(b->state, id) == NULL)
+        return ST_NOTFOUND;
+    struct record record;
+    record.type = RECORD_ACCESS_DELETE;
+    record.queue = 0;
+    record.access.id = id;
+    *ret_batch = operate_apply(b, &record);
+    authz_keys_changed(b);
+    return ST_OK;
+}

@@ -1,0 +1,55 @@
+/* Creates, changes and deletes access keys, and copies them into the form in which
+ * network threads check requests (rpc/access.h). Core thread only. */
+#ifndef HF_BROKER_ACCESS_H
+#define HF_BROKER_ACCESS_H
+
+#include "queue/tenant/access.h"
+#include "rpc/access.h"
+
+struct broker;
+
+/* Fills in `key`, which must be zeroed, from `fields`, the form in which the replicated
+ * state stores an access key. If the permission rules cannot be parsed, the key gets no
+ * permissions. */
+void access_fill_key(struct access_key *key, const struct record_access *fields);
+/* Returns a new set with all access keys in the replicated state, without the previous
+ * secrets that have expired at now_ms. The caller owns one reference. Works on any
+ * node. */
+struct access_keys *access_keys_of(const struct state *s, uint64_t now_ms)
+    __attribute__((returns_nonnull));
+
+/* Returns true if `access` updates an existing access key and has the same secret as
+ * that key. Both secrets may be empty, because a backup can be restored without
+ * secrets. */
+bool access_keeps_secret(const struct state *s, const struct record_access *access);
+
+/* Creates an access key, or replaces the fields of the key with the same id, and ends
+ * the activity that the key no longer permits. Ignores access->generation. Stores in
+ * *ret_batch the number of the batch that contains the change. The change is committed
+ * when broker_committed_batch() reaches that number.
+ *
+ * Returns ST_NOTLEADER, ST_INVALID for an invalid id, secret or rule, ST_RANGE if
+ * LIMIT_ACCESS_KEYS keys exist, or ST_CORRUPT if the resulting log record could not be
+ * decoded again. */
+enum status broker_set_access(struct broker *b,
+                              const struct record_access *access,
+                              uint64_t *ret_batch) MUST_USE;
+/* Deletes an access key and ends its activity. The change is committed when broker_committed_batch() reaches
+ * *ret_batch. Returns ST_NOTLEADER, or ST_NOTFOUND if no key has that id. */
+enum status
+broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch) MUST_USE;
+
+/* Returns true if `verdict`, the result of a network thread's permission check, denies
+ * access to q. The verdict has one result for a subscription's dead-letter queue and
+ * one for other queues, and this function picks the one that applies. q may be NULL. */
+bool access_denies(const struct state *s,
+                   const struct queue *q,
+                   const struct access_verdict *verdict);
+/* Returns true if the access key has at least one of the permissions in `needed` on the
+ * queue or topic called `name`. */
+bool access_allows(const struct state *s,
+                   const struct access_key *key,
+                   const char *name,
+                   uint8_t needed);
+
+#endif

@@ -1,0 +1,96 @@
+/* Checks credentials and permissions on the leader, and ends the activity of a credential
+ * that is revoked.
+ *
+ * Every client, API request, session, lease and task records its credential
+ * (queue/tenant/credential.h). A login or API request is checked when the broker handles it, so a
+ * request that has waited in a gateway or for the disk cannot outlive a revocation. An
+ * administrator's permissions are checked for every request. The requests of publishers and
+ * subscribers are not checked. Instead, authz_enforce() closes those clients.
+ *
+ * Sessions, leases and tasks survive a failover, so their credentials are replicated, and a
+ * new leader completes any enforcement that its predecessor had begun.
+ *
+ * An administrator that logged in with a queue password may publish to, inspect and manage
+ * only that queue. Core thread of the leader only. */
+#ifndef HF_BROKER_AUTHZ_H
+#define HF_BROKER_AUTHZ_H
+
+#include "rpc/api_request.h"
+
+struct broker;
+struct client;
+struct queue;
+struct leader_queue;
+
+/* Returns true if the login has the id and a valid secret of an access key. In that case,
+ * makes that key the client's credential. */
+bool
+authz_check_key(struct broker *b, struct client *c, const struct login_fields *login);
+/* Stores the client's current permissions in ret_key, in the form of an access key
+ * without secrets. If the client logged in with queue credentials, that key has no
+ * id. */
+void authz_permissions_of(const struct broker *b,
+                          const struct client *c,
+                          struct access_key *ret_key);
+/* Returns the id of the client's access key, which is borrowed until the key changes.
+ * Returns an empty slice if the client uses no access key. */
+struct slice authz_key_id(const struct broker *b, const struct client *c);
+/* Stores the client's identity for the audit log in *ret_actor. */
+void
+authz_actor(const struct broker *b, const struct client *c, struct actor *ret_actor);
+/* Returns a mask of permissions, any one of which allows the command. */
+uint8_t authz_needed_for(enum admin_command command);
+/* Returns true if the client may run the command on the queue that it logged in to. */
+bool authz_allow(struct broker *b, const struct client *c, enum admin_command command);
+/* Returns true if q has no shared dead-letter queue (broker/delivery/dead_letters.h), or if the
+ * credential has any of the `needed` permissions on that queue. A password of q has none. */
+bool authz_allow_shared(struct broker *b,
+                        struct credential credential,
+                        const struct queue *q,
+                        uint8_t needed);
+/* Returns true if the request concerns the dead letters in a shared dead-letter queue too. The
+ * requests of the base protocol do not. */
+bool authz_covers_shared(const struct admin_fields *fields);
+/* Returns true if the credential is valid and allows the role on the named queue, which
+ * must exist if the credential is a queue password. An access key needs the publish
+ * permission for a publisher, consume for a subscriber, and any permission in
+ * ACCESS_TO_SEE for an administrator. */
+bool authz_allow_role(struct broker *b,
+                      struct credential credential,
+                      const char *queue,
+                      enum login_role role);
+
+/* Returns true if the access key with this id exists and has any of the permissions in `needed` on
+ * the queue or topic with this stored name. */
+bool
+authz_key_allows(struct broker *b, struct slice id, const char *name, uint8_t needed);
+
+/* Works like authz_allow_role(), but also considers the options of an AMQP link. A link
+ * that only browses the queue needs fewer permissions than one that consumes from
+ * it. */
+bool authz_allow_link(struct broker *b,
+                      struct credential credential,
+                      const char *queue,
+                      enum login_role role,
+                      uint16_t link_options);
+/* Repeats the protocol's permission check of an API request with the leader's access keys,
+ * and updates request->verdict and request->viewer. q is the queue or topic that the request names, or NULL if none exists. Returns false if the request is no longer
+ * permitted. */
+bool authz_allow_api(struct broker *b,
+                     const struct queue *q,
+                     struct api_request *request) MUST_USE;
+
+/* Ends the clients, long polls, purge, tasks, sessions and leases of the queue that their
+ * credentials no longer permit, and requeues their messages. If there are many sessions or
+ * leases, timers end the rest. Returns the number of clients that it has closed. */
+uint32_t authz_enforce(struct broker *b, struct leader_queue *lq);
+/* Continues to enforce the queue's grants (broker/tenant/grants.h) and to end its revoked leases when TIMER_REVOKE fires. */
+void authz_enforce_leases(struct broker *b, struct leader_queue *lq);
+/* Calls authz_enforce() for every queue. Call it when an access key has changed, when
+ * TIMER_SECRET fires, and when this node starts leading. The time is linear in the number of
+ * queues, clients, long polls and sessions. */
+void authz_keys_changed(struct broker *b);
+/* Discards the broker's copy of the access keys. Call it when this node stops leading. */
+void authz_drop_keys(struct broker *b);
+
+#endif

@@ -1,0 +1,304 @@
+/* Computes how much disk space each queue and topic may use (its share). The free space
+ * is estimated from the nodes' last reports and the bytes that the broker has stored
+ * since then. A check therefore takes constant time, and notices a burst of publishes
+ * before the next report. */
+#include "broker/tenant/disk_space.h"
+
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "broker/admin/audit.h"
+#include "broker/topic/fanout.h"
+#include "broker/internal.h"
+#include "broker/topic/overflow.h"
+#include "queue/backlog/backlog.h"
+#include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
+
+/* A queue or topic may use this multiple of the free space, not counting the margin
+ * that is reserved for the Raft log. A single queue can therefore fill 16/17 of the
+ * usable space, and a single archive is trimmed to 8/9 of that space. */
+#define SHARE_MULTIPLE   16
+/* A queue or topic counts as small (see disk_space_small_bytes()) up to a size of (free
+ * space - margin / 4) / SMALL_DIVISOR. */
+#define SMALL_DIVISOR    64
+/* Page-out leaves 1/PAGE_OUT_DIVISOR of the margin free. */
+#define PAGE_OUT_DIVISOR 16
+
+static int64_t
+used_bytes(const struct broker *b)
+{
+    return b->disk.archived_bytes + (int64_t)backlog_file_bytes(b->state);
+}
+
+void
+broker_set_free_space(struct broker *b, enum store_kind kind, struct disk_space space)
+{
+    b->disk.space[kind] = space;
+    b->disk.baseline_bytes[kind] = used_bytes(b);
+    if (kind == STORE_ARCHIVE)
+        b->disk.is_trim_due = b->state->has_had_topic;
+}
+
+uint64_t
+broker_trimmed_bytes(const struct broker *b)
+{
+    return b->disk.trimmed_bytes;
+}
+
+/* --- Shares --- */
+
+static enum store_kind
+store_of(const struct queue *q)
+{
+    return q->topic != NULL ? STORE_ARCHIVE : STORE_BACKLOG;
+}
+
+static uint64_t
+margin_of(const struct broker *b, const struct queue *q)
+{
+    return b->disk.space[store_of(q)].margin_bytes;
+}
+
+/* Returns the current free space on the disks of a store, minus
+ * reserved_bytes. Archives and backlogs are normally on the same file system, so the
+ * growth of both since the last report is subtracted. */
+static uint64_t
+free_above(const struct broker *b, enum store_kind kind, uint64_t reserved_bytes)
+{
+    int64_t growth = used_bytes(b) - b->disk.baseline_bytes[kind];
+    int64_t left = b->disk.space[kind].free_bytes - growth - (int64_t)reserved_bytes;
+    return left > 0 ? (uint64_t)left : 0;
+}
+
+uint64_t
+disk_space_free_bytes(const struct broker *b, const struct queue *q)
+{
+    uint64_t margin = margin_of(b, q);
+    return margin == 0
+               ? UINT64_MAX
+               : free_above(b, store_of(q), margin + state_stored_bytes(b->state));
+}
+
+uint64_t
+disk_space_total_bytes(const struct broker *b, enum store_kind kind)
+{
+    uint64_t margin = b->disk.space[kind].margin_bytes;
+    uint64_t files_bytes =
+        b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE] + b->state->backlog_bytes;
+    return margin == 0 ? UINT64_MAX
+                       : max_u64(free_above(b, kind, 0) + files_bytes, margin);
+}
+
+uint64_t
+disk_space_small_bytes(const struct broker *b, const struct queue *q)
+{
+    uint64_t margin = margin_of(b, q);
+    return margin == 0 ? UINT64_MAX
+                       : free_above(b, store_of(q), margin / 4) / SMALL_DIVISOR;
+}
+
+bool
+disk_space_has_shares(const struct broker *b, const struct queue *q)
+{
+    return margin_of(b, q) != 0;
+}
+
+bool
+disk_space_allows_page_out(const struct broker *b)
+{
+    uint64_t margin = b->disk.space[STORE_BACKLOG].margin_bytes;
+    return !b->is_full ||
+           (margin != 0 && free_above(b, STORE_BACKLOG, margin / PAGE_OUT_DIVISOR) > 0);
+}
+
+bool
+disk_space_allows_stats(const struct broker *b)
+{
+    uint64_t margin = b->disk.space[STORE_BACKLOG].margin_bytes;
+    return !b->is_full && (margin == 0 || free_above(b, STORE_BACKLOG, margin) >
+                                              b->state->stats_bytes);
+}
+
+/* Returns true if size_bytes exceed the share of q. */
+static bool
+exceeds_share(const struct broker *b, const struct queue *q, uint64_t size_bytes)
+{
+    return disk_space_has_shares(b, q) &&
+           size_bytes > disk_space_free_bytes(b, q) * SHARE_MULTIPLE &&
+           size_bytes > disk_space_small_bytes(b, q);
+}
+
+bool
+disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_bytes)
+{
+    const struct topic *t = q->topic;
+    if (t == NULL)
+        /* Messages in memory use disk space too, because they are in the Raft log or a
+         * snapshot. */
+        return !exceeds_share(
+            b, q, q->counts.segment_bytes + queue_resident_bytes(q) + size_bytes);
+    if ((q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 && t->first == t->count) ||
+        !exceeds_share(b, q, topic_archive_bytes(t) + size_bytes))
+        return true;
+    uint64_t from = topic_needed_from(t);
+    return from == TOPIC_NOT_NEEDED ||
+           !exceeds_share(b, q, t->end.position - from + size_bytes);
+}
+
+/* The tenant's bytes in archives count only for a publish to a topic whose archive a
+ * subscription still needs. In the other cases, trimming normally frees that space, and
+ * counting it would block the publisher until the next trim. */
+bool
+disk_space_allows_account(const struct broker *b,
+                          const struct queue *q,
+                          const struct account *a,
+                          uint64_t size_bytes)
+{
+    uint64_t all_bytes = account_stored_bytes(a) + size_bytes;
+    if (!exceeds_share(b, q, all_bytes))
+        return true;
+    if (q->topic == NULL)
+        return !exceeds_share(b, q, all_bytes - a->bytes[ACCOUNT_ARCHIVE]);
+    /* For a topic, also count the disk space of the tenant's queue backlogs. A topic's
+     * message ends up there if a subscription's queue or dead-letter queue pages it
+     * out. */
+    return topic_needed_from(q->topic) == TOPIC_NOT_NEEDED &&
+           !exceeds_share(b, q, a->bytes[ACCOUNT_BACKLOG] + account_unsharing_bytes(a));
+}
+
+/* --- Trimming --- */
+
+/* Returns the size that decides whether the topic is trimmed, which is normally the
+ * size of its archive. The tenant with the most bytes in the topic's oldest segment is
+ * also considered. Unless that tenant's archives are small, the result is at least its
+ * total in all archives and backlogs. A tenant therefore cannot avoid trimming by
+ * spreading its messages over many topics. */
+static uint64_t
+trim_size_bytes(const struct broker *b, const struct queue *topic)
+{
+    const struct topic *t = topic->topic;
+    if (t->first == t->count)
+        return 0;
+    const struct account *a = account_find(
+        &b->state->accounts, charges_largest(t->segments[t->first].charges));
+    if (a->bytes[ACCOUNT_ARCHIVE] <= disk_space_small_bytes(b, topic))
+        return topic_archive_bytes(t);
+    return max_u64(topic_archive_bytes(t),
+                   a->bytes[ACCOUNT_ARCHIVE] + a->bytes[ACCOUNT_BACKLOG]);
+}
+
+static bool
+is_over_threshold(const struct broker *b, const struct queue *topic)
+{
+    return exceeds_share(b, topic, 2 * trim_size_bytes(b, topic));
+}
+
+/* Returns true if the topic has a segment that starts before the position needed_from. */
+static bool
+has_unneeded_segment(const struct topic *t, uint64_t needed_from)
+{
+    return t->first < t->count && t->segments[t->first].start.position < needed_from;
+}
+
+void
+disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes)
+{
+    b->disk.archived_bytes += (int64_t)size_bytes;
+    if (overflow_archived(b, topic, size_bytes))
+        b->disk.is_trim_due = true;
+    if (!b->disk.is_trim_due && is_over_threshold(b, topic))
+        b->disk.is_trim_due =
+            has_unneeded_segment(topic->topic, topic_needed_from(topic->topic));
+}
+
+/* A topic whose archive was too large when disk_space_trim() began. */
+struct candidate {
+    struct queue *queue;
+    uint64_t needed_from;
+};
+
+/* Returns true if topic x must be trimmed before topic y. */
+static bool
+is_larger(const struct broker *b, const struct queue *x, const struct queue *y)
+{
+    uint64_t x_bytes = trim_size_bytes(b, x);
+    uint64_t y_bytes = trim_size_bytes(b, y);
+    return x_bytes != y_bytes
+               ? x_bytes > y_bytes
+               : topic_archive_bytes(x->topic) > topic_archive_bytes(y->topic);
+}
+
+/* Returns the candidate with the largest archive that must and can be trimmed, or NULL. */
+static struct queue *
+find_largest(const struct broker *b, const struct candidate *candidates, size_t count)
+{
+    struct queue *largest = NULL;
+    for (const struct candidate *c = candidates; c < candidates + count; c++) {
+        const struct topic *t = c->queue->topic;
+        if (has_unneeded_segment(t, c->needed_from) &&
+            (largest == NULL || is_larger(b, c->queue, largest)) &&
+            is_over_threshold(b, c->queue))
+            largest = c->queue;
+    }
+    return largest;
+}
+
+/* Each trim makes every node delete a file. */
+#define TRIM_STEPS (64 * WORK_DECISION_STEPS)
+
+uint64_t
+disk_space_trim_segment(struct broker *b, struct queue *topic, size_t candidate_count)
+{
+    work_charge(b, TRIM_STEPS + WORK_VISIT_STEPS * candidate_count);
+    uint64_t size_bytes = fanout_drop_segments(b, topic, 1);
+    leader_queue_of(topic)->trim_bytes += size_bytes;
+    b->disk.trimmed_bytes += size_bytes;
+    return size_bytes;
+}
+
+/* Trims segments for one turn. Returns true if more must be trimmed. */
+static bool
+trim_largest(struct broker *b)
+{
+    struct candidate *candidates =
+        mem_alloc(b->state->queue_count * sizeof *candidates);
+    size_t count = 0;
+    LIST_FOREACH (node, &b->state->queues) {
+        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (q->topic != NULL && is_over_threshold(b, q))
+            candidates[count++] = (struct candidate){q, topic_needed_from(q->topic)};
+    }
+    struct queue *q;
+    while ((q = find_largest(b, candidates, count)) != NULL && work_may_continue(b))
+        (void)disk_space_trim_segment(b, q, count);
+    mem_free(candidates);
+    return q != NULL;
+}
+
+/* Adds an EVENT_TRIMMED event for each topic that has trims which are not yet reported.
+ * A topic gets at most one event per notification-interval-secs, so that frequent trims
+ * do not evict the other events from the audit log. */
+static void
+report_trims(struct broker *b)
+{
+    broker_set_actor(b, NULL);
+    LIST_FOREACH (node, &b->state->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        struct leader_queue *lq = leader_queue_of(q);
+        if (lq->trim_bytes == 0 || b->clock.time_ms < lq->trim_event_at_ms ||
+            !work_may_continue(b))
+            continue;
+        batch_begin(b, true);
+        audit_trim(b, q, EVENT_TRIMMED, lq->trim_bytes);
+        lq->trim_bytes = 0;
+        lq->trim_event_at_ms =
+            b->clock.time_ms + 1000 * q->settings[SETTING_NOTIFICATION_INTERVAL_SECS];
+    }
+}
+
+void
+disk_space_trim(struct broker *b)
+{
+    b->disk.is_trim_due = overflow_trim(b) || trim_largest(b);
+    report_trims(b);
+}

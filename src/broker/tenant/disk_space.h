@@ -1,0 +1,117 @@
+/* Divides the disk space among queues and topics, so that a shortage affects the largest of
+ * them first (decision 113).
+ *
+ * Each queue and topic has a share, which is a multiple of the space that is still free:
+ *
+ * - A topic's archive is trimmed if it exceeds half of the share. Trimming never drops a
+ *   segment that a paused, lagging or replaying subscription still needs.
+ * - A publish to a topic is rejected if those needed segments would exceed the share.
+ * - A durable publish to a queue is rejected if the queue's messages would exceed the share.
+ *
+ * The same rules apply to the sum of what one tenant has stored in all queues and topics
+ * (broker/tenant/storage_quota.h).
+ *
+ * All shares shrink together as the disk fills. The largest user therefore reaches its share
+ * first, and the space that is free at that moment remains for the smaller users. Core thread
+ * only. */
+#ifndef HF_BROKER_DISK_SPACE_H
+#define HF_BROKER_DISK_SPACE_H
+
+#include "broker/segments.h"
+
+struct account;
+struct queue;
+
+/* The disk space for either archives or backlogs that is available on a majority of the
+ * voters. */
+struct disk_space {
+    /* The free space that a node would have if it stored exactly the segments that the
+     * manifest (the replicated list of segment files) contains. It is negative if those
+     * segments do not fit. */
+    int64_t free_bytes;
+    /* The space that should remain free for the Raft log (store/space.c). It is 0 if the
+     * disks are unknown, and they then count as unlimited. */
+    uint64_t margin_bytes;
+};
+
+/* Tells the broker how much disk space is free for archives or for backlogs, as of the
+ * current replicated state. Until the next call, the broker adjusts that value by the
+ * bytes that it stores and drops. Its next tick checks whether archives must be
+ * trimmed. Call this function again whenever this node becomes the leader. */
+void
+broker_set_free_space(struct broker *b, enum store_kind kind, struct disk_space space);
+
+/* Returns the space that archives and backlogs use or could use on the disks of a store, or
+ * UINT64_MAX if it is unknown. Storing messages does not change the result, which is never 0. */
+uint64_t disk_space_total_bytes(const struct broker *b, enum store_kind kind);
+
+/* Returns the total size of the archive segments that the broker has trimmed to free disk
+ * space since it was created. */
+uint64_t broker_trimmed_bytes(const struct broker *b);
+
+/* --- Private to src/broker. Leader only --- */
+
+struct disk_budget {
+    struct disk_space space[STORE_KINDS];
+    /* For each element of `space`, the value of backlog_file_bytes() + archived_bytes at
+     * the time when the element was set. It is used to compute the growth since
+     * then. */
+    int64_t baseline_bytes[STORE_KINDS];
+    /* The bytes that this broker has added to archives, minus those that it has dropped. */
+    int64_t archived_bytes;
+    uint64_t trimmed_bytes;
+    /* An upper bound of the overflows' abandoned bytes at the last trim, plus all appends since. */
+    uint64_t overflow_bytes;
+    bool is_trim_due;
+};
+
+/* Returns the free space above the margin on the disks that store q's messages, or UINT64_MAX
+ * if it is unknown. The space that the next snapshot needs does not count as free. */
+uint64_t disk_space_free_bytes(const struct broker *b, const struct queue *q);
+
+/* Returns the size up to which the queue or topic q counts as small, or UINT64_MAX if
+ * the free space is unknown. A small queue or topic may use part of the margin that is
+ * reserved for the Raft log, so it still accepts publishes when all other space is
+ * used. */
+uint64_t disk_space_small_bytes(const struct broker *b, const struct queue *q);
+
+/* Returns true if the space on the disks that store q's messages is known. Until it is, no
+ * share applies, and disk_space_allows() and disk_space_allows_account() return true. */
+bool disk_space_has_shares(const struct broker *b, const struct queue *q);
+
+/* Returns true if the queue or topic stays within its share after it has stored size_bytes
+ * more. */
+bool
+disk_space_allows(const struct broker *b, const struct queue *q, uint64_t size_bytes);
+
+/* Returns true if the disks have space for another PAGE_OUT record. Page-out continues on disks
+ * that count as full, because the next snapshot shrinks by as much as the segments grow. */
+bool disk_space_allows_page_out(const struct broker *b);
+
+/* Returns true if the statistics segments may grow. Together they may use as much space as remains
+ * free above the margin. */
+bool disk_space_allows_stats(const struct broker *b);
+
+/* Returns true if a tenant stays within its share of the disk space after it has
+ * published size_bytes more to q. `a` holds the counts of the bytes that the tenant has
+ * stored. */
+bool disk_space_allows_account(const struct broker *b,
+                               const struct queue *q,
+                               const struct account *a,
+                               uint64_t size_bytes);
+
+/* Accounts for size_bytes that were appended to the topic's archive, and schedules a trim if
+ * the archive is now too large. */
+void
+disk_space_archived(struct broker *b, const struct queue *topic, uint64_t size_bytes);
+
+/* Drops the topic's oldest segment to free space, and returns its size in bytes. The trim is reported
+ * later. The work budget is also charged for having chosen among candidate_count topics. */
+uint64_t
+disk_space_trim_segment(struct broker *b, struct queue *topic, size_t candidate_count);
+
+/* Trims the overflows (broker/topic/overflow.h), and then segments for the rest of the turn, each from the largest archive that is too large and has
+ * a segment that no subscription needs. Call it from broker_tick() if is_trim_due is set. */
+void disk_space_trim(struct broker *b);
+
+#endif

@@ -1,0 +1,36 @@
+/* Suspends the bindings and dead-letter-queue settings whose access key has lost its permission
+ * (decision 169). Leader only, core thread only.
+ *
+ * Both move messages without a client, so each stores its grantor, which is the id of the access key
+ * that set it up. The operator's have no grantor. A binding needs the permissions that created it,
+ * and dead-letter-queue needs the publish permission on its target.
+ *
+ * A suspended binding is paused, and its messages wait in the topic's archive or overflow. While
+ * dead-letter-queue is suspended, dead letters stay in their own queue. The leader logs each
+ * suspension and resumption, so applying a record never evaluates a permission. */
+#ifndef HF_BROKER_GRANTS_H
+#define HF_BROKER_GRANTS_H
+
+#include "queue/topic/subscription.h"
+
+struct broker;
+
+/* Returns the grantor of what the current actor sets up, or an empty slice if there is none. */
+struct slice grants_current_grantor(const struct broker *b);
+
+/* Suspends or resumes the binding according to its grantor's permissions, unless it was paused by
+ * a command. */
+void grants_enforce_binding(struct broker *b, const struct subscription *sub);
+/* Suspends or resumes the dead-letter-queue setting of q according to its grantor's permissions. */
+void grants_enforce_dead_target(struct broker *b, const struct queue *q);
+/* Enforces the permissions for a queue's dead-letter-queue or for all bindings of a topic. Returns
+ * false if the turn ended first, in which case the caller must repeat the call later. */
+bool grants_enforce(struct broker *b, const struct queue *q) MUST_USE;
+
+/* Makes the current actor, who has just set dead-letter-queue on q, the grantor of that setting. */
+void grants_adopt_dead_target(struct broker *b, const struct queue *q);
+/* If the grantor of *sub lacks a permission and the current actor has all of them, makes the actor
+ * the grantor, ends a suspension and updates *sub. Returns true if the binding is now permitted. */
+bool broker_adopt_binding(struct broker *b, const struct subscription **sub);
+
+#endif

@@ -1,0 +1,788 @@
+/* Copies messages from a topic's archive into a subscription, in steps.
+ *
+ * One step requests the archive bytes at the cursor, which is the position of the next
+ * message to copy. When they have arrived, the next step writes one FEED record with
+ * the messages that pass the subscription's filter and fit within its limits. Unused
+ * bytes are discarded and read again later, so a stalled backfill uses no memory.
+ *
+ * Archive files contain only committed messages, so they always lag behind a busy
+ * topic. A read that reaches the end of the archive therefore also collects the
+ * messages that are published while it is pending. The next step copies those too, so
+ * the subscription catches up completely and receives later messages directly from the
+ * topic. */
+#include "broker/topic/backfill.h"
+
+#include "base/mem.h"
+#include "broker/admin/audit.h"
+#include "broker/delivery/dead_letters.h"
+#include "broker/delivery/delay.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/tenant/filter_pace.h"
+#include "broker/internal.h"
+#include "broker/topic/overflow.h"
+#include "broker/topic/rewind.h"
+#include "broker/tenant/storage_quota.h"
+#include "broker/topic/subscription_budget.h"
+#include "broker/admin/task.h"
+#include "queue/backlog/backlog.h"
+#include "queue/topic/subscription.h"
+#include "queue/tenant/tenant.h"
+#include "queue/topic/topic.h"
+
+#include <assert.h>
+
+/* The maximum size of an archive read plus the messages that are appended to it while
+ * it is pending. */
+#define READING_BYTES  (1u << 20)
+#define AGAIN_MAX_MS   200
+/* A requested start time may be this far in the future, because the client's clock may
+ * be ahead. */
+#define CALLER_SKEW_MS 1000
+#define STALLED_MS     1000
+/* A subscription with more than this in memory has enough work for its consumers. */
+#define SHORT_BYTES    (1u << 20)
+
+/* The leader's state for a subscription that is catching up with its topic. */
+struct catch_up {
+    struct list_node in_catch_ups; /* The node in leader_queue.catch_ups. */
+    struct timer timer;
+    struct backfill backfill;
+};
+
+/* --- Subscriptions --- */
+
+/* The remaining capacity of a subscription's queue. The last message may exceed the byte limit,
+ * so that a large message cannot block a backfill forever. */
+struct capacity {
+    uint64_t messages;
+    uint64_t bytes;
+};
+
+static uint64_t
+min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t
+left_of(uint64_t max, uint64_t used)
+{
+    return max - min(max, used);
+}
+
+static bool
+lacks_disk_space(const struct broker *b, const struct queue *q)
+{
+    return q->counts.paged > 0 && !disk_space_allows(b, q, 0);
+}
+
+/* Returns true if q is a dedicated queue whose dead-letter queue has reached one of its limits or
+ * its share of the disk (broker/tenant/disk_space.h). A full dead-letter queue still accepts
+ * dead letters, so the dedicated queue must stop accepting messages to bound its
+ * growth. */
+static bool
+has_full_dlq(const struct broker *b, const struct queue *q)
+{
+    if (!q->is_dedicated)
+        return false;
+    /* The lookup is cached, because it would otherwise be repeated for each published message. */
+    struct leader_queue *lq = leader_queue_of(q);
+    if (lq->dlq_version != b->state->queue_cache_version) {
+        lq->dlq_version = b->state->queue_cache_version;
+        lq->dlq = queue_dead_target(b->state, q);
+    }
+    return lq->dlq != NULL && (queue_is_full_for(lq->dlq, MESSAGE_COST_BYTES) ||
+                               lacks_disk_space(b, lq->dlq));
+}
+
+/* Returns how many more bytes of messages the subscription's queue may keep in memory,
+ * before it reaches `quarters` quarters of its memory limit. A dedicated queue is
+ * limited by its share of the memory budget (broker/topic/subscription_budget.h). Any other
+ * queue can page its messages out to disk, and has the same limit as when a client
+ * publishes to it directly. */
+static uint64_t
+resident_bytes_left(const struct broker *b,
+                    const struct subscription *sub,
+                    unsigned quarters)
+{
+    const struct queue *q = sub->queue;
+    if (q->is_dedicated)
+        return subscription_budget_left(b, sub, quarters);
+    return left_of(memory_queue_max_bytes(b, q) / 4 * quarters,
+                   memory_queue_used_bytes(q) + leader_queue_of(q)->presettled_bytes);
+}
+
+/* Returns how many more messages and bytes the subscription's queue can accept
+ * before it reaches a given fill level. The parameter `quarters` gives that level,
+ * so 3 means 75 % of the queue's limits. */
+static struct capacity
+capacity_of(const struct broker *b, const struct subscription *sub, unsigned quarters)
+{
+    const struct queue *q = sub->queue;
+    if (has_full_dlq(b, q) || lacks_disk_space(b, q) ||
+        (overflow_serves(sub) && overflow_replaces_backlog(b, sub)))
+        return (struct capacity){0, 0};
+    return (struct capacity){
+        left_of((q->settings[SETTING_MAX_MESSAGES] * quarters + 3) / 4,
+                q->counts.messages),
+        min(left_of(q->settings[SETTING_MAX_MESSAGES_MEMORY] / 4 * quarters,
+                    q->counts.memory_bytes + leader_queue_of(q)->presettled_bytes),
+            resident_bytes_left(b, sub, quarters)),
+    };
+}
+
+static bool
+has_capacity(struct capacity capacity)
+{
+    return capacity.messages > 0 && capacity.bytes > 0;
+}
+
+bool
+subscription_has_capacity(const struct broker *b, const struct subscription *sub)
+{
+    const struct admitted *admitted = &leader_queue_of(sub->queue)->admitted;
+    struct capacity capacity = capacity_of(b, sub, 4);
+    return capacity.messages > admitted->messages &&
+           capacity.bytes > admitted->memory_bytes;
+}
+
+bool
+subscription_may_catch_up(const struct broker *b, const struct subscription *sub)
+{
+    return has_capacity(capacity_of(b, sub, 3));
+}
+
+unsigned
+subscription_full_code(const struct broker *b, const struct subscription *sub)
+{
+    const struct queue *q = sub->queue;
+    if (lacks_disk_space(b, q))
+        return FAILURE_NO_DISK_SPACE;
+    return capacity_of(b, sub, 4).messages > leader_queue_of(q)->admitted.messages
+               ? FAILURE_QUEUE_MEMORY
+               : FAILURE_QUEUE_FULL;
+}
+
+/* The dead letters of a dedicated queue count too. A consumer that rejects every message would
+ * otherwise move the whole archive into memory. */
+bool
+subscription_is_short(const struct broker *b, const struct subscription *sub)
+{
+    const struct queue *q = sub->queue;
+    const struct queue *dlq = dead_letters_queue(b->state, q);
+    return q->counts.paged == q->counts.paged_dead &&
+           queue_resident_bytes(q) + (dlq == NULL ? 0 : queue_resident_bytes(dlq)) <=
+               SHORT_BYTES;
+}
+
+/* Returns how much memory the messages that a backfill copies now may use. */
+static uint64_t
+admitted_bytes(const struct broker *b, const struct subscription *sub)
+{
+    const struct queue *q = sub->queue;
+    const struct tenant *t = q->tenant;
+    uint64_t spare_bytes = memory_available(b, MEMORY_SPARE, t->account, q);
+    uint64_t bytes = min(spare_bytes, storage_quota_left(b, t));
+    if (!subscription_has_consumers(b, sub))
+        return bytes;
+    /* Dead letters keep a subscription from urgent memory, but they do not feed its consumers. */
+    if (!subscription_is_short(b, sub))
+        return q->counts.messages > q->counts.dead
+                   ? bytes
+                   : max_u64(bytes,
+                             min(spare_bytes, storage_quota_left_to_deliver(b, t)));
+    enum memory_need need =
+        q->counts.in_flight + q->waiting.count == 0 ? MEMORY_PROGRESS : MEMORY_DELIVER;
+    return max_u64(bytes, min(memory_available(b, need, t->account, q),
+                              storage_quota_left_to_deliver(b, t)));
+}
+
+void
+subscription_move(struct broker *b,
+                  const struct subscription *sub,
+                  const struct subscription_position *position,
+                  bool is_sync)
+{
+    struct leader_queue *lq = sub->queue == NULL ? NULL : leader_queue_of(sub->queue);
+    struct record record;
+    record.type = RECORD_SUBSCRIPTION_SEEK;
+    record.queue = sub->topic->number;
+    record.subscription =
+        (struct subscription_fields){.queue = sub->fields.queue, .position = *position};
+    batch_begin(b, is_sync);
+    subscription_seek(b->state, subscription_find(sub->topic, sub->fields.queue),
+                      position);
+    batch_add(b, lq, &record);
+    if (lq != NULL)
+        notifications_schedule(b, lq);
+    catch_up_update(b, sub);
+}
+
+/* A queue has at most one subscription to each topic. */
+_Static_assert(LIMIT_QUEUES *(BATCH_RECORD_FIXED_BYTES + LIMIT_QUEUE_NAME_BYTES) <=
+                   BATCH_GROUP_MAX_BYTES / 2,
+               "the records of subscriptions_skip_lag() could exceed the size limit of "
+               "a log entry");
+
+void
+subscriptions_skip_lag(struct broker *b, const struct queue *q)
+{
+    uint64_t skipped = 0;
+    const struct subscription *sub =
+        subscription_first_of(b->state, slice_from_text(q->name));
+    for (; sub != NULL; sub = subscription_next_of(sub)) {
+        struct subscription_position position = sub->fields.position;
+        if (!position.is_behind || position.is_paused)
+            continue;
+        skipped += sub->topic->topic->end.sequence - position.cursor.sequence;
+        position.is_behind = false;
+        position.cursor = sub->topic->topic->end;
+        subscription_move(b, sub, &position, true);
+    }
+    if (skipped > 0)
+        audit_skip(b, q, skipped);
+}
+
+void
+subscription_enqueued_cb(void *ctx, struct message *m)
+{
+    struct leader_queue *lq = leader_queue_of(m->queue);
+    m->queue->totals.received++;
+    m->queue->totals.received_bytes += m->fields.body_size;
+    m->queue->totals.replayed += m->fields.is_replayed;
+    delay_message_waits(ctx, lq, m);
+    if (leader_queue_has_demand(lq))
+        dispatch_soon(ctx, lq);
+}
+
+bool
+topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t from_ms)
+{
+    uint64_t now_ms = b->clock.time_ms;
+    uint64_t since_ms = topic_replayable_since_ms(topic, now_ms);
+    bool has_all = since_ms == topic->created_ms;
+    if (from_ms > now_ms + CALLER_SKEW_MS)
+        return false;
+    return from_ms >= since_ms ||
+           (has_all &&
+            from_ms + DAY_MS * topic->settings[SETTING_ARCHIVE_DAYS] >= now_ms);
+}
+
+/* --- Reads --- */
+
+void
+backfill_fini(struct broker *b, struct backfill *f)
+{
+    if (f->read.state == READ_IDLE)
+        return;
+    read_release(b, &f->read);
+    list_remove(&f->in_backfills);
+    bytes_fini(&f->tail);
+}
+
+/* Requests a read of the topic's archive at this byte position, if a read slot
+ * (broker/reads.h) is free. If is_ahead is true, the data is not needed yet. Such reads
+ * follow each other without a pause, so they never take the last free slot. */
+static void
+request_read(
+    struct broker *b, struct backfill *f, uint64_t position, bool is_dry, bool is_ahead)
+{
+    enum read_class class = is_dry ? READ_DRY_REPLAY : READ_BACKFILL;
+    if (reads_free_slots(b, class) <= (is_ahead ? 1 : 0))
+        return;
+    const struct queue *topic = state_queue(b->state, f->topic);
+    const struct archive_segment *segment = topic_segment_at(topic->topic, position);
+    uint32_t offset = (uint32_t)(position - segment->start.position);
+    uint32_t wanted =
+        f->need_bytes > ARCHIVE_READ_BYTES ? f->need_bytes : ARCHIVE_READ_BYTES;
+    f->read.class = class;
+    f->read.timer = f->timer;
+    f->read.batch = segment->last_ms < b->batches.committed_ms
+                        ? BATCH_NONE
+                        : batch_required_for_read(b);
+    f->read.request = (struct segment_read){
+        .store = STORE_ARCHIVE,
+        .queue = topic->number,
+        .segment = segment->start.position,
+        .offset = offset,
+        .size_bytes = (uint32_t)min(wanted, segment->size_bytes - offset),
+        .is_suspect = f->is_suspect,
+    };
+    read_start(b, &f->read);
+    list_push_back(&b->backfills, &f->in_backfills);
+}
+
+void
+backfills_on_publish(struct broker *b,
+                     const struct queue *topic,
+                     const struct record_publish *publish)
+{
+    LIST_FOREACH (node, &b->backfills) {
+        struct backfill *f = CONTAINER_OF(node, struct backfill, in_backfills);
+        const struct segment_read *read = &f->read.request;
+        size_t size = read->size_bytes + f->tail.size;
+        if (read->queue == topic->number &&
+            read->segment == publish->location.segment &&
+            read->offset + size == publish->location.offset &&
+            size + publish->encoded.size <= READING_BYTES)
+            bytes_put_slice(&f->tail, publish->encoded);
+    }
+}
+
+/* --- Steps --- */
+
+/* The parameters and results of one step. */
+struct step {
+    const struct broker *b; /* Set by advance(). */
+    struct subscription *sub;
+    /* The replay task, or NULL if the subscription is catching up with its topic. */
+    const struct queue_task *task;
+    bool is_dry;
+    /* True if the subscription has enough free capacity to justify an archive read. */
+    bool may_read;
+    struct capacity capacity;
+    uint64_t admitted_bytes; /* The memory that remains for the step's messages. */
+    struct cursor cursor;
+    struct bytes messages;
+    uint32_t count;
+    struct uuid last_id; /* The id of the last message in `messages`. */
+    /* True if the step reached a message after the replay's time range. */
+    bool is_past;
+};
+
+/* Returns true if q contains a live message with this id. Ids are unique within a
+ * queue, so the backfill must then wait. Skipping the message would leave a gap in its
+ * message key's sequence, and replacing the existing message would reorder it. */
+static bool
+is_in_queue(const struct queue *q, const struct uuid *id)
+{
+    const struct message *m = queue_message(q, id);
+    return m != NULL && m->state != MESSAGE_DEAD;
+}
+
+/* Returns true if the backfill must wait because a message with this id may still be in
+ * the queue. A replay can add a message that the queue has received before, so it also
+ * considers the messages that are paged out to disk. A catch-up does that only after a rewind, and
+ * otherwise checks only the messages in memory. */
+static bool
+must_wait_for(const struct backfill *f, const struct uuid *id)
+{
+    return is_in_queue(f->lq->queue, id) ||
+           ((f->timer->kind == TIMER_TASK || f->is_rewound) &&
+            backlog_may_contain(f->lq->queue, id));
+}
+
+/* Returns true if a replay must wait at `cursor`, because the subscription has yet to receive that
+ * message for the first time. A catch-up relies on being the first to add an id (must_wait_for()). */
+static bool
+is_ahead_of_catch_up(const struct subscription *sub, struct cursor cursor)
+{
+    return sub->fields.position.is_behind &&
+           cursor.sequence >= sub->fields.position.cursor.sequence;
+}
+
+/* Returns the time in ms until the backfill may evaluate the subscription's filter
+ * again, or 0 if it need not wait. The rate of evaluations is limited for the tenant
+ * that owns the subscription's queue (broker/tenant/filter_pace.h). */
+static uint64_t
+filter_wait_ms(const struct backfill *f, const struct step *step)
+{
+    if (step->sub->fields.options.language == FILTER_NONE)
+        return 0;
+    return filter_pace_wait_ms(f->lq->queue->tenant->archive_filter_pace_ns,
+                               step->b->clock.mono_ms);
+}
+
+static bool
+is_wanted(struct backfill *f,
+          const struct step *step,
+          const struct record_publish *publish)
+{
+    uint64_t steps = 0;
+    bool wants = subscription_wants(step->sub, step->task, publish, &steps);
+    if (steps > 0)
+        filter_pace_charge(&f->lq->queue->tenant->archive_filter_pace_ns,
+                           step->b->clock.mono_ms, steps);
+    work_charge(step->b, steps);
+    return wants;
+}
+
+/* Adds a message to the step. Returns false if the subscription cannot accept it
+ * now. */
+static bool
+add_message(struct backfill *f, struct step *step, const struct record_publish *publish)
+{
+    if (!step->is_dry) {
+        if (!has_capacity(step->capacity) ||
+            (step->task != NULL && is_ahead_of_catch_up(step->sub, step->cursor)))
+            return false;
+        /* A log record must not add the same message id twice, but an imported archive
+         * can contain an id twice. End the record before a message whose id is not
+         * greater than the previous id. */
+        if (step->count > 0 && uuid_compare(&publish->id, &step->last_id) <= 0)
+            return false;
+        uint64_t max_bytes =
+            message_max_cost_bytes(message_fields_blob_bytes(&publish->fields), true) +
+            ENVELOPE_ORIGIN_BYTES + STORED_NAME_BYTES;
+        f->refused_bytes = max_bytes > step->admitted_bytes ? max_bytes : 0;
+        if (f->refused_bytes > 0)
+            return false;
+        step->admitted_bytes -= max_bytes;
+        step->last_id = publish->id;
+        struct uuid id = subscription_copy_id(step->sub, &publish->id);
+        if (must_wait_for(f, &id)) {
+            f->awaited = id;
+            return false;
+        }
+        bytes_put_slice(&step->messages, publish->encoded);
+        step->capacity.messages--;
+        step->capacity.bytes =
+            left_of(step->capacity.bytes,
+                    message_fields_blob_bytes(&publish->fields) + MESSAGE_COST_BYTES);
+    }
+    step->count++;
+    return true;
+}
+
+/* Parses the archived messages in `bytes`, and adds those that match the subscription's
+ * filter to `step`, the set of messages that the backfill copies next. Advances
+ * step->cursor past the parsed messages. Returns:
+ * - ST_OK if all bytes were used.
+ * - ST_AGAIN if `bytes` ends in the middle of a message.
+ * - ST_FULL if the subscription cannot accept the next message, if that message is
+ *   after the replay's time range, or if the tenant's rate limit for filters is
+ *   reached.
+ * - ST_CORRUPT if a message is corrupt. */
+static enum status
+scan(struct backfill *f, struct step *step, struct slice bytes)
+{
+    struct record_publish publish;
+    while (bytes.size > 0) {
+        enum status status = topic_read_message(&bytes, &publish);
+        if (status == ST_AGAIN && bytes.size >= RECORD_HEADER_BYTES)
+            f->need_bytes = RECORD_HEADER_BYTES + get_u32(bytes.data + 1);
+        if (status != ST_OK)
+            return status;
+        /* The cursor's position may precede its message (topic_seek_sequence()). */
+        uint64_t sequence = envelope_read(publish.envelope).sequence;
+        bool is_next = sequence == step->cursor.sequence;
+        if (publish.location.segment + publish.location.offset !=
+                step->cursor.position ||
+            sequence > step->cursor.sequence || !record_publish_is_intact(&publish))
+            return ST_CORRUPT;
+        step->is_past = step->task != NULL
+                            ? publish.fields.received_ms >= step->task->before_ms
+                            : position_ends_before(&step->sub->fields.position,
+                                                   publish.fields.received_ms);
+        if (step->is_past || filter_wait_ms(f, step) > 0 ||
+            (is_next && is_wanted(f, step, &publish) &&
+             !add_message(f, step, &publish)))
+            return ST_FULL;
+        step->cursor.position += publish.encoded.size;
+        step->cursor.sequence += is_next;
+        work_charge(step->b,
+                    WORK_DECISION_STEPS + publish.encoded.size / (8 * WORK_STEP_BYTES));
+        f->need_bytes = 0;
+    }
+    return ST_OK;
+}
+
+/* Applies the step's FEED record, which copies its messages into the subscription, and
+ * adds the record to the open batch. It needs no fsync, because a power failure loses
+ * the messages and the cursor update together. */
+static void
+decide(struct broker *b, struct backfill *f, const struct step *step)
+{
+    struct record record;
+    record.type = RECORD_FEED;
+    record.queue = f->lq->queue->number;
+    record.feed = (struct record_feed){
+        .topic = f->topic,
+        .task = step->task == NULL ? (struct uuid){{0}} : step->task->id,
+        .cursor = step->cursor,
+        .order = f->lq->queue->next_order,
+        .count = step->count,
+        .messages = slice_of(step->messages.data, step->messages.size),
+    };
+    subscription_feed(b->state, &record, batch_begin_now(b, false),
+                      subscription_enqueued_cb, b);
+    batch_add(b, f->lq, &record);
+    f->batch = batch_open_number(b);
+    f->progress_ms = b->clock.time_ms;
+}
+
+/* Processes a completed read and releases it. Returns the status of scan(), or
+ * ST_NOTFOUND if this node did not have the data. */
+static enum status
+use_reading(struct broker *b, struct backfill *f, struct step *step)
+{
+    const struct read *r = &f->read;
+    uint64_t position = step->cursor.position;
+    bool had_asked_complete =
+        f->need_bytes != 0 || r->request.size_bytes < ARCHIVE_READ_BYTES;
+    enum status status =
+        r->bytes == NULL ? ST_NOTFOUND : scan(f, step, blob_slice(r->bytes));
+    if (status == ST_OK)
+        status = scan(f, step, slice_of(f->tail.data, f->tail.size));
+    if (step->cursor.position != position)
+        decide(b, f, step);
+    else if (status == ST_AGAIN && had_asked_complete)
+        /* The read should have contained the whole message, so the size in its header
+         * is corrupt. */
+        status = ST_CORRUPT;
+    bytes_fini(&step->messages);
+    backfill_fini(b, f);
+    return status;
+}
+
+/* Returns true if the backfill must wait because the disks are full. A subscription
+ * that is catching up and has no waiting messages continues anyway, because the archive
+ * segments that it needs cannot be trimmed until it has read them. */
+static bool
+waits_for_disk(const struct broker *b, const struct backfill *f)
+{
+    return b->is_full &&
+           (f->timer->kind == TIMER_TASK || f->lq->queue->waiting.count > 0);
+}
+
+/* Runs one backfill step from step->cursor, which must point to a message in the
+ * archive. Returns the delay in ms before the next step, which grows with the time
+ * since the last progress. The next step runs earlier if an archive read completes. */
+static uint64_t
+advance(struct broker *b, struct backfill *f, struct step *step)
+{
+    uint64_t now_ms = b->clock.time_ms;
+    uint64_t pause_ms = min((now_ms - f->progress_ms) / 2, AGAIN_MAX_MS);
+    step->b = b;
+    f->is_full = !step->may_read;
+    step->admitted_bytes = step->is_dry ? UINT64_MAX : admitted_bytes(b, step->sub);
+    f->lacks_memory = step->admitted_bytes < max_u64(f->refused_bytes, 1);
+    if (f->is_full || waits_for_disk(b, f) || f->lacks_memory)
+        f->failing_ms = 0; /* The archive is not the cause of this stall. */
+    if (f->batch >= b->batches.first || b->is_quiet)
+        return 0;
+    if (waits_for_disk(b, f) || f->lacks_memory) {
+        backfill_fini(b, f); /* Other backfills need the read slot. */
+        return AGAIN_MAX_MS;
+    }
+    if (f->read.state == READ_IDLE && filter_wait_ms(f, step) > 0)
+        return filter_wait_ms(f, step);
+    if (f->read.state == READ_IDLE && step->may_read &&
+        !must_wait_for(f, &f->awaited)) {
+        f->awaited = (struct uuid){{0}};
+        request_read(b, f, step->cursor.position, step->is_dry, false);
+    }
+    if (f->read.state != READ_DONE)
+        return pause_ms;
+
+    enum status status = use_reading(b, f, step);
+    f->is_suspect = status == ST_CORRUPT;
+    if (status == ST_CORRUPT || status == ST_NOTFOUND) {
+        f->failing_ms = f->failing_ms == 0 ? now_ms : f->failing_ms;
+        return AGAIN_MAX_MS;
+    }
+    f->failing_ms = 0;
+    /* Read ahead while the step is being committed. */
+    if (status == ST_AGAIN && (step->task == NULL || step->task->rate == 0))
+        request_read(b, f, step->cursor.position, step->is_dry, true);
+    return 0;
+}
+
+const char *
+backfill_waits_for(const struct broker *b, const struct backfill *f)
+{
+    if (b->clock.time_ms < f->progress_ms + STALLED_MS)
+        return NULL;
+    if (waits_for_disk(b, f))
+        return "disk space";
+    if (has_full_dlq(b, f->lq->queue))
+        return "a redrive or purge: the dead-letter queue is full";
+    if (f->is_ahead)
+        return "the subscription, which is catching up";
+    if (f->is_full)
+        return "a consumer: the subscription is full";
+    if (f->lacks_memory)
+        return storage_quota_left(b, f->lq->queue->tenant) <
+                       max_u64(f->refused_bytes, 1)
+                   ? "a consumer: the queue's owner has reached max-stored-bytes"
+                   : "memory";
+    if (must_wait_for(f, &f->awaited))
+        return "a consumer: the next message is still in the subscription";
+    return f->failing_ms != 0 ? "an unreadable archive file: see 'archive status'"
+                              : NULL;
+}
+
+/* Returns the cursor, or the start of the remaining archive if the messages at the
+ * cursor were trimmed. */
+static struct cursor
+next_retained(const struct topic *t, struct cursor cursor)
+{
+    const struct archive_segment *segment = topic_segment_at(t, cursor.position);
+    if (segment == NULL)
+        return cursor.position >= t->end.position ? t->end : topic_seek(t, 0);
+    cursor.sequence = max_u64(cursor.sequence, segment->start.sequence);
+    return cursor;
+}
+
+struct backfill_result
+backfill_replay(struct broker *b,
+                struct backfill *f,
+                const struct queue_task *task,
+                uint32_t max)
+{
+    const struct queue *q = f->lq->queue;
+    struct subscription *sub = subscription_of_task(b->state, q, task);
+    if (sub == NULL)
+        return (struct backfill_result){.is_done = true,
+                                        .failure = FAILURE_NO_SUBSCRIPTION};
+    const struct topic *t = sub->topic->topic;
+    if (next_retained(t, task->cursor).sequence != task->cursor.sequence)
+        return (struct backfill_result){.is_done = true,
+                                        .failure = FAILURE_ARCHIVE_GONE};
+    const struct archive_segment *segment = topic_segment_at(t, task->cursor.position);
+    if (segment == NULL || segment->first_ms >= task->before_ms)
+        return (struct backfill_result){.is_done = true};
+    if (f->failing_ms != 0 && b->clock.time_ms >= f->failing_ms + TASK_STALL_TIMEOUT_MS)
+        return (struct backfill_result){.is_done = true,
+                                        .failure = FAILURE_ARCHIVE_READ};
+
+    uint64_t ready = q->waiting.count - f->lq->delayed;
+    struct step step = {
+        .sub = sub,
+        .task = task,
+        .is_dry = task->kind == TASK_DRY_REPLAY,
+        /* A replay fills at most half of the subscription. The rest is for new
+         * messages. */
+        .capacity = capacity_of(b, sub, 2),
+        .cursor = task->cursor,
+    };
+    step.capacity.messages =
+        min(min(step.capacity.messages, max), left_of(REPLAY_WAITING_MESSAGES, ready));
+    /* Apply REPLAY_WAITING_BYTES only if some messages are ready for delivery.
+     * Otherwise the memory of in-flight and delayed messages could stall the replay
+     * forever. */
+    if (ready > 0)
+        step.capacity.bytes = min(
+            step.capacity.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
+    f->is_ahead = !step.is_dry && is_ahead_of_catch_up(sub, step.cursor);
+    step.may_read = step.is_dry || (has_capacity(step.capacity) && !f->is_ahead);
+    uint64_t pause_ms = advance(b, f, &step);
+    return (struct backfill_result){step.is_past, 0, step.count, pause_ms};
+}
+
+/* --- Catch-up --- */
+
+static struct catch_up *
+catch_up_of(const struct list_node *node)
+{
+    return CONTAINER_OF(node, struct catch_up, in_catch_ups);
+}
+
+static struct catch_up *
+catch_up_find(const struct subscription *sub)
+{
+    if (sub->queue == NULL)
+        return NULL;
+    LIST_FOREACH (node, &leader_queue_of(sub->queue)->catch_ups)
+        if (catch_up_of(node)->backfill.topic == sub->topic->number)
+            return catch_up_of(node);
+    return NULL;
+}
+
+static void
+catch_up_free(struct broker *b, struct catch_up *catch_up)
+{
+    if (catch_up == NULL)
+        return;
+    timer_cancel(b, &catch_up->timer);
+    backfill_fini(b, &catch_up->backfill);
+    list_remove(&catch_up->in_catch_ups);
+    mem_free(catch_up);
+}
+
+void
+catch_up_drop(struct broker *b, const struct subscription *sub)
+{
+    catch_up_free(b, catch_up_find(sub));
+}
+
+void
+catch_up_update(struct broker *b, const struct subscription *sub)
+{
+    struct catch_up *catch_up = catch_up_find(sub);
+    const struct subscription_position *position = &sub->fields.position;
+    if (sub->queue == NULL || !position->is_behind || position->is_paused) {
+        catch_up_free(b, catch_up);
+        return;
+    }
+    if (catch_up == NULL) {
+        struct leader_queue *lq = leader_queue_of(sub->queue);
+        catch_up = mem_calloc(1, sizeof *catch_up);
+        catch_up->timer.kind = TIMER_CATCH_UP;
+        catch_up->timer.owner = catch_up;
+        catch_up->timer.tenant = lq->queue->tenant;
+        catch_up->backfill = (struct backfill){
+            .lq = lq, .topic = sub->topic->number, .timer = &catch_up->timer};
+        list_push_back(&lq->catch_ups, &catch_up->in_catch_ups);
+    }
+    catch_up->backfill.progress_ms = b->clock.time_ms;
+    /* The cursor or the filter may have changed. */
+    catch_up->backfill.refused_bytes = 0;
+    timer_set(b, &catch_up->timer, 0);
+}
+
+void
+catch_ups_begin(struct broker *b, struct leader_queue *lq)
+{
+    const struct subscription *sub =
+        subscription_first_of(b->state, slice_from_text(lq->queue->name));
+    list_init(&lq->catch_ups);
+    for (; sub != NULL; sub = subscription_next_of(sub))
+        if (sub->fields.position.is_behind)
+            catch_up_update(b, sub);
+}
+
+void
+catch_ups_drop(struct broker *b, struct leader_queue *lq)
+{
+    LIST_FOREACH_SAFE (node, &lq->catch_ups)
+        catch_up_free(b, catch_up_of(node));
+}
+
+void
+catch_up_step(struct broker *b, struct catch_up *catch_up)
+{
+    struct backfill *f = &catch_up->backfill;
+    struct subscription *sub = subscription_find(state_queue(b->state, f->topic),
+                                                 slice_from_text(f->lq->queue->name));
+    assert(sub != NULL && "deleting a subscription must end its catch-up");
+    /* An import compares its messages with the cursor, which therefore must not move. */
+    if (queue_is_importing(f->lq->queue)) {
+        timer_set(b, f->timer, b->clock.time_ms + AGAIN_MAX_MS);
+        return;
+    }
+    const struct topic *t = sub->topic->topic;
+    struct subscription_position position = sub->fields.position;
+    struct step step = {
+        .sub = sub,
+        .may_read = subscription_may_catch_up(b, sub),
+        .capacity = capacity_of(b, sub, 4),
+        .cursor = next_retained(t, position.cursor),
+    };
+    uint64_t missed = step.cursor.sequence - position.cursor.sequence;
+    f->is_rewound = position_is_replaying(&position);
+    if (missed == 0 && step.cursor.position < t->end.position)
+        timer_set(b, f->timer, b->clock.time_ms + advance(b, f, &step));
+    position.is_behind = step.cursor.sequence < t->end.sequence;
+    if (step.is_past) {
+        rewind_end(b, sub);
+        return;
+    }
+    if (missed == 0 && position.is_behind)
+        return;
+    position.rewind.has_gap |= missed > 0 && f->is_rewound;
+    backfill_fini(b, f);
+    position.cursor = step.cursor;
+    position.missed += missed;
+    subscription_move(b, sub, &position, false);
+}

@@ -1,0 +1,121 @@
+/* Implements backfills. A backfill copies messages from a topic's archive into a
+ * subscription, either to replay past messages or to let a subscription that has fallen
+ * behind its topic catch up. Leader only. */
+#ifndef HF_BROKER_BACKFILL_H
+#define HF_BROKER_BACKFILL_H
+
+#include "broker/topic/archive.h"
+#include "broker/reads.h"
+#include "queue/state.h"
+
+/* A replay pauses while the subscription has this many ready messages, or
+ * REPLAY_WAITING_BYTES of messages. */
+#define REPLAY_WAITING_MESSAGES 10000
+#define REPLAY_WAITING_BYTES    (8u << 20)
+
+struct catch_up;
+struct leader_queue;
+struct subscription;
+
+/* The state of one backfill, which copies archived messages into a subscription. Its
+ * owner (a replay's task runner or a struct catch_up) embeds it and sets
+ * lq, topic and timer. */
+struct backfill {
+    struct leader_queue *lq; /* The subscription's queue. */
+    uint64_t topic;          /* The queue number of the subscription's topic. */
+    struct timer *timer;     /* The owner's timer, which runs the next step. */
+    struct read read;
+    /* The node in the list broker.backfills. The backfill is in that list while `read`
+     * is in progress or holds data. */
+    struct list_node in_backfills;
+    /* The encoded messages that were published to the topic while the read was pending.
+     * In the archive, they directly follow the range that is being read. */
+    struct bytes tail;
+    /* The batch that contains the previous step's record. The next step waits for its
+     * commit. */
+    uint64_t batch;
+    uint64_t progress_ms; /* When the backfill last advanced in the archive. */
+    uint64_t failing_ms;  /* The time since which reads have failed, or 0. */
+    /* If the last read ended inside a message, the full size of that message. Otherwise
+     * 0. */
+    uint32_t need_bytes;
+    /* The memory that the next message needs, if it was not admitted. Otherwise 0. */
+    uint64_t refused_bytes;
+    bool lacks_memory; /* True if the last step was not admitted. */
+    bool is_ahead;     /* True if a replay waited for the catch-up at the last step. */
+    bool is_rewound;   /* True if a catch-up is replaying messages (broker/topic/rewind.h). */
+    bool is_suspect;
+    bool is_full; /* True if the subscription was full at the last step. */
+    /* The id of the next message to copy if the subscription still contains a message
+     * with the same id. The backfill waits until that message has left. */
+    struct uuid awaited;
+};
+
+struct backfill_result {
+    bool is_done;
+    unsigned failure;  /* The error code if the replay failed, or 0. */
+    uint32_t count;    /* The number of messages in this step. */
+    uint64_t pause_ms; /* The delay before the next step. */
+};
+
+/* Runs one step of a replay, which copies at most max messages. The caller must set the
+ * timer for the next step. */
+struct backfill_result backfill_replay(struct broker *b,
+                                       struct backfill *f,
+                                       const struct queue_task *task,
+                                       uint32_t max);
+
+/* Releases the backfill's archive read and its data, if it has one. The backfill
+ * remains usable. */
+void backfill_fini(struct broker *b, struct backfill *f);
+/* If the backfill has made no progress for at least a second, returns a static text
+ * that names what it waits for. Returns NULL otherwise, or if the cause is unknown. */
+const char *backfill_waits_for(const struct broker *b, const struct backfill *f);
+/* Runs one catch-up step of a subscription when its TIMER_CATCH_UP fires. Frees catch_up if the
+ * subscription no longer needs it. */
+void catch_up_step(struct broker *b, struct catch_up *catch_up);
+/* Starts the catch-up of each subscription of the queue that is behind its topic. */
+void catch_ups_begin(struct broker *b, struct leader_queue *lq);
+/* Frees the catch-up state of all subscriptions of the queue. */
+void catch_ups_drop(struct broker *b, struct leader_queue *lq);
+/* Frees the catch-up state of the subscription, if it has any. */
+void catch_up_drop(struct broker *b, const struct subscription *sub);
+/* Appends a newly published message to each pending archive read whose range ends where
+ * that message begins. A subscription can then catch up completely, although the
+ * archive file does not contain the message yet. */
+void backfills_on_publish(struct broker *b,
+                          const struct queue *topic,
+                          const struct record_publish *publish);
+
+/* Returns true if the topic's archive reaches back far enough for a replay or a new
+ * subscription to start at from_ms, and from_ms is not in the future. */
+bool
+topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t from_ms);
+/* Returns true if the subscription's queue, which must exist, can accept one more message of any
+ * size. */
+bool subscription_has_capacity(const struct broker *b, const struct subscription *sub);
+/* Returns true if the subscription's queue, which must exist, is less than three quarters full. If a
+ * fuller one caught up, it would fall behind again immediately. */
+bool subscription_may_catch_up(const struct broker *b, const struct subscription *sub);
+/* Returns the error code that names the limit for which subscription_has_capacity() is false. */
+unsigned subscription_full_code(const struct broker *b, const struct subscription *sub);
+/* Returns true if the subscription's queue, which must exist, holds so few messages that its
+ * consumers would soon have to wait. */
+bool subscription_is_short(const struct broker *b, const struct subscription *sub);
+/* Applies a SUBSCRIPTION_SEEK record, adds it to the open batch and calls catch_up_update(). */
+void subscription_move(struct broker *b,
+                       const struct subscription *sub,
+                       const struct subscription_position *position,
+                       bool is_sync);
+/* Schedules a catch-up step if the subscription is behind its topic, is not paused and has a
+ * queue. Otherwise frees its catch-up state. */
+void catch_up_update(struct broker *b, const struct subscription *sub);
+/* Makes each subscription of q that has fallen behind its topic skip to the topic's end, so
+ * that it receives new messages directly again. The skipped messages do not count as
+ * missed. Paused subscriptions keep their positions. */
+void subscriptions_skip_lag(struct broker *b, const struct queue *q);
+/* Updates counters and schedules a dispatch after a message has entered a subscription's queue.
+ * ctx is the broker. */
+void subscription_enqueued_cb(void *ctx, struct message *m);
+
+#endif

@@ -1,0 +1,494 @@
+/* Publishes to topics. The PUBLISH record does not list the receiving subscriptions, because it
+ * goes into the archive unchanged. The leader logs its own decisions in separate records before
+ * the PUBLISH:
+ *
+ * - A SUBSCRIPTION_SEEK record marks a subscription whose queue is full as behind, so that it
+ *   skips the message and later catches up from the archive.
+ * - A MATCHES record lists the subscriptions whose filters match. Followers never evaluate a
+ *   filter, so nodes with different versions of the matcher still have the same state. */
+#include "broker/topic/fanout.h"
+
+#include "broker/topic/archive.h"
+#include "broker/admin/audit.h"
+#include "broker/topic/backfill.h"
+#include "broker/tenant/filter_pace.h"
+#include "broker/internal.h"
+#include "broker/topic/overflow.h"
+#include "broker/tenant/storage_quota.h"
+#include "broker/client/subscriber.h"
+#include "queue/message/message_source.h"
+#include "queue/topic/subscription.h"
+#include "queue/tenant/tenant.h"
+#include "queue/topic/topic.h"
+
+#include <assert.h>
+#include <string.h>
+
+/* The work on filters, in the steps of filter/view.h, that a publish may cause without
+ * being charged to its tenant's rate limit (broker/tenant/filter_pace.h). This allowance is
+ * enough for ordinary filters. The work budget (broker/work.h) counts it too. */
+#define FREE_STEPS_PER_BYTE         2
+#define FREE_STEPS_PER_SUBSCRIPTION 16
+#define PREFETCH_DISTANCE           4 /* In subscriptions. */
+
+/* Starts loading the subscriptions and predicates that follow the subscription at `index`. They
+ * are scattered over the heap, so cache misses would otherwise dominate the time for filters. */
+static inline __attribute__((always_inline)) void
+prefetch_after(const struct topic *t, uint32_t index)
+{
+    if (index + 2 * PREFETCH_DISTANCE >= t->subscription_count)
+        return;
+    const struct subscription *far = t->subscriptions[index + 2 * PREFETCH_DISTANCE];
+    const char *predicate =
+        (const char *)t->subscriptions[index + PREFETCH_DISTANCE]->predicate;
+    __builtin_prefetch(&far->predicate);
+    __builtin_prefetch(&far->fields.position.is_behind);
+    if (predicate != NULL) {
+        __builtin_prefetch(predicate);
+        __builtin_prefetch(predicate + 64);
+    }
+}
+
+/* Returns true if the topic keeps the messages for the subscription while it is behind. */
+static bool
+can_catch_up(const struct subscription *sub)
+{
+    return sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] > 0 || overflow_serves(sub);
+}
+
+/* Returns the rate limit (broker/tenant/filter_pace.h) of the tenant that pays for evaluating the
+ * subscription's filter, or NULL if the publisher pays.
+ *
+ * A JMS subscriber needs only the consume permission, so it must not be able to throttle the
+ * publishers. The messages wait in the topic's archive or overflow while
+ * the subscriber exceeds its rate limit. */
+static uint64_t *
+subscriber_pace(const struct subscription *sub)
+{
+    return sub->fields.options.language == FILTER_JMS_SELECTOR && can_catch_up(sub) &&
+                   sub->queue != NULL && name_is_subscriber(sub->fields.queue)
+               ? &sub->queue->tenant->archive_filter_pace_ns
+               : NULL;
+}
+
+/* Returns true if the subscription must fall behind, because its tenant exceeds its rate limit, or
+ * because the current request has already done too much work for other subscribers. */
+static bool
+is_out_of_pace(const struct broker *b, const struct subscription *sub)
+{
+    const uint64_t *pace_ns = subscriber_pace(sub);
+    return pace_ns != NULL && (filter_pace_wait_ms(*pace_ns, b->clock.mono_ms) > 0 ||
+                               work_turn_steps(b) > 4 * FILTER_STEPS_MAX);
+}
+
+/* Evaluates the subscription's filter, and adds the work to view->steps unless a JMS subscriber
+ * pays for it. Also returns true if is_out_of_pace() prevents the evaluation, so that
+ * leave_full_ones_behind() then handles the subscription. */
+static bool
+matches_filter(const struct broker *b,
+               struct subscription *sub,
+               struct filter_view *view)
+{
+    const struct predicate *p =
+        sub->is_compiled ? sub->predicate : subscription_predicate(sub);
+    uint64_t *pace_ns = subscriber_pace(sub);
+    if (pace_ns == NULL || view->is_exhausted)
+        return predicate_matches(p, view);
+    if (is_out_of_pace(b, sub))
+        return true;
+    uint64_t publisher_steps = view->steps;
+    view->steps = 0;
+    bool is_match = predicate_matches(p, view);
+    work_charge(b, view->steps);
+    filter_pace_charge(pace_ns, b->clock.mono_ms,
+                       excess_u64(view->steps, FREE_STEPS_PER_SUBSCRIPTION));
+    if (view->is_exhausted) {
+        /* The view may have decoded only a part of the message. */
+        struct message_source source = view->source;
+        filter_view_fini(view);
+        filter_view_init(view, source);
+    }
+    view->steps = publisher_steps;
+    return is_match;
+}
+
+/* Evaluates a message against the filter of each subscription that is not behind the
+ * topic, and stores the results in lq->matches. Returns the work for which the publisher
+ * pays, in the steps of filter/view.h. A value above FILTER_STEPS_MAX means that the
+ * evaluation stopped early and lq->matches is incomplete. */
+static uint64_t
+match_filters(const struct broker *b,
+              struct leader_queue *lq,
+              const struct blob *body,
+              const struct message_fields *requested,
+              const struct labels *labels)
+{
+    const struct topic *t = lq->queue->topic;
+    struct message_fields fields = *requested;
+    struct filter_view view;
+    fields.body_size = body->size - fields.key_size - fields.attributes_size;
+    fields.received_ms = b->clock.time_ms;
+    filter_view_init(&view, message_source_of(body->data, &fields, labels));
+    memset(lq->matches, 0, sizeof lq->matches);
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        struct subscription *sub = t->subscriptions[i];
+        if (t->filter_slots[i] == TOPIC_UNFILTERED)
+            continue;
+        prefetch_after(t, i);
+        if (sub->fields.position.is_behind)
+            continue;
+        if (matches_filter(b, sub, &view) && !subscriber_rejects_publisher(b, sub))
+            lq->matches[sub->fields.slot / 8] |= (uint8_t)(1u << sub->fields.slot % 8);
+    }
+    uint64_t steps = view.steps;
+    work_charge(b, steps + WORK_VISIT_STEPS * t->subscription_count);
+    filter_view_fini(&view);
+    lq->matched_body = body;
+    return steps;
+}
+
+static bool
+has_filters(const struct topic *t)
+{
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        if (t->filter_slots[i] != TOPIC_UNFILTERED)
+            return true;
+    return false;
+}
+
+/* Evaluates the filters within the limits on their work. Returns 0 or an error code. */
+static unsigned
+check_filters(const struct broker *b,
+              const struct leader_queue *lq,
+              struct tenant *tenant,
+              const struct publish_fields *publish)
+{
+    const struct topic *t = lq->queue->topic;
+    struct labels labels = publish_labels(publish);
+    uint64_t now_ms = b->clock.mono_ms;
+    if (filter_pace_wait_ms(tenant->publish_filter_pace_ns, now_ms) > 0 &&
+        has_filters(t))
+        return FAILURE_FILTER_RATE;
+    uint64_t steps = match_filters(b, leader_queue_of(lq->queue), publish->body,
+                                   &publish->fields, &labels);
+    bool is_exhausted = steps > FILTER_STEPS_MAX;
+    uint64_t free_steps = (uint64_t)publish->body->size * FREE_STEPS_PER_BYTE +
+                          (uint64_t)t->subscription_count * FREE_STEPS_PER_SUBSCRIPTION;
+    filter_pace_charge(&tenant->publish_filter_pace_ns, now_ms,
+                       is_exhausted ? steps : excess_u64(steps, free_steps));
+    return is_exhausted ? FAILURE_FILTER_WORK : 0;
+}
+
+/* The copies share their memory, but each needs its full size on disk if its queue pages it out.
+ * Dedicated queues never page out. A topic with subscriptions in the SNS form adds its name to the
+ * envelope. */
+struct memory_charge
+fanout_charge(const struct broker *b,
+              const struct leader_queue *lq,
+              const struct publish_fields *publish,
+              struct memory_charge charge)
+{
+    const struct topic *t = lq->queue->topic;
+    uint64_t copies = 0;
+    uint64_t pageable = 0;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        if (!subscription_is_selected(t, i, lq->matches))
+            continue;
+        const struct queue *q = subscription_destination(b->state, t->subscriptions[i]);
+        copies += q != NULL;
+        pageable += q != NULL && !q->is_dedicated;
+    }
+    charge.resident_bytes += copies * message_max_cost_bytes(0, true) + ENVELOPE_BYTES +
+                             STORED_NAME_BYTES + ARCHIVE_SEGMENT_COST_BYTES;
+    charge.stored_bytes += excess_u64(copies, 1) * MESSAGE_COST_BYTES +
+                           excess_u64(pageable, 1) * publish->body->size;
+    return charge;
+}
+
+/* Checks that the tenant has memory and disk space for all copies of a message. `one` is the
+ * charge for a single copy. The caller must have set lq->matches. Returns 0 or an error code. */
+static unsigned
+check_copies(const struct broker *b,
+             const struct leader_queue *lq,
+             struct tenant *tenant,
+             const struct publish_fields *publish,
+             struct memory_charge one)
+{
+    const struct topic *t = lq->queue->topic;
+    struct memory_charge all = fanout_charge(b, lq, publish, one);
+    unsigned code = memory_admit(b, tenant, all);
+    if (code != 0 || all.stored_bytes == one.stored_bytes)
+        return code;
+    /* All backlogs are on the same disk, so any queue that can page out stands for them. */
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct queue *q = subscription_destination(b->state, t->subscriptions[i]);
+        if (q != NULL && !q->is_dedicated &&
+            subscription_is_selected(t, i, lq->matches))
+            return storage_quota_check_disk(
+                b, tenant, q, b->memory.pending.stored_bytes + all.stored_bytes);
+    }
+    return 0;
+}
+
+/* A subscription with a full queue catches up later from the archive or the overflow. If it has
+ * neither, it would lose the message, so the publish is rejected.
+ *
+ * fanout_publish() normally follows immediately, and reuses the result of the filters. */
+unsigned
+fanout_check(const struct broker *b,
+             const struct leader_queue *lq,
+             struct tenant *tenant,
+             const struct publish_fields *publish,
+             struct memory_charge charge)
+{
+    const struct topic *t = lq->queue->topic;
+    unsigned code = check_filters(b, lq, tenant, publish);
+    if (code == 0)
+        code = check_copies(b, lq, tenant, publish, charge);
+    if (code != 0 || lq->queue->settings[SETTING_ARCHIVE_MAX_BYTES] > 0)
+        return code;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        if (subscription_is_selected(t, i, lq->matches) && sub->queue != NULL &&
+            !can_catch_up(sub) && !subscription_has_capacity(b, sub))
+            return subscription_full_code(b, sub);
+    }
+    return 0;
+}
+
+/* A subscription that is behind counts only if it has no filter, because its filter is evaluated later.
+ *
+ * A JMS subscriber needs only the consume permission, so its retention must not keep a message from
+ * other queues. The retention of a suspended subscription never counts, because its grantor has lost
+ * the permission. */
+uint64_t
+fanout_retention_secs(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct topic *t = lq->queue->topic;
+    uint64_t shortest_secs = UINT64_MAX;
+    uint64_t longest_secs = 0;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        bool is_receiver = t->filter_slots[i] == TOPIC_UNFILTERED ||
+                           subscription_is_selected(t, i, lq->matches);
+        if (!is_receiver && !sub->fields.position.is_behind)
+            continue;
+        const struct queue *q = subscription_destination(b->state, sub);
+        if (q == NULL)
+            continue;
+        uint64_t secs = q->settings[SETTING_RETENTION_SECS];
+        if (secs == 0 || !is_receiver || sub->fields.position.is_suspended)
+            secs = UINT64_MAX;
+        longest_secs = max_u64(longest_secs, secs);
+        if (!name_is_subscriber(sub->fields.queue))
+            shortest_secs = min_u64(shortest_secs, secs);
+    }
+    uint64_t limit_secs = min_u64(shortest_secs, longest_secs);
+    return limit_secs == UINT64_MAX ? 0 : limit_secs;
+}
+
+/* A subscription falls behind at most once per request, with one SUBSCRIPTION_SEEK record. */
+uint64_t
+fanout_max_bytes(const struct queue *topic, unsigned count)
+{
+    uint64_t subscriptions = topic->topic->subscription_count;
+    if (subscriptions == 0)
+        return 0;
+    return subscriptions * (BATCH_RECORD_FIXED_BYTES + LIMIT_QUEUE_NAME_BYTES) +
+           (uint64_t)count * (BATCH_RECORD_FIXED_BYTES + MATCHES_BYTES);
+}
+
+/* Marks a subscription as behind if it would receive the message, but its queue is
+ * full or its tenant has exceeded the rate limit for filter evaluation. Such a
+ * subscription catches up from the archive later. A subscription also falls behind at the end of
+ * its rewind, where the catch-up pauses it. Returns the message's position in
+ * the delivery order, which is after all earlier messages of the queues that receive
+ * it now. */
+static uint64_t
+leave_full_ones_behind(struct broker *b,
+                       const struct leader_queue *lq,
+                       const struct message_fields *fields)
+{
+    const struct topic *t = lq->queue->topic;
+    /* Copies that nobody needs yet must not use up the publisher's memory. */
+    bool has_spare =
+        memory_available(b, MEMORY_SPARE, fields->account, NULL) > fields->body_size;
+    uint64_t order = 1;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        if (!subscription_is_selected(t, i, lq->matches))
+            continue;
+        /* fanout_check() has verified that a subscription that cannot catch up has capacity. */
+        if (sub->queue == NULL || !can_catch_up(sub) ||
+            (subscription_has_capacity(b, sub) && !is_out_of_pace(b, sub) &&
+             !position_ends_before(&sub->fields.position, fields->received_ms) &&
+             (has_spare || subscription_is_short(b, sub)))) {
+            const struct queue *q = subscription_destination(b->state, sub);
+            order = q != NULL && q->next_order > order ? q->next_order : order;
+            continue;
+        }
+        struct subscription_position position = sub->fields.position;
+        position.is_behind = true;
+        position.cursor = t->end;
+        subscription_move(b, sub, &position, false);
+    }
+    return order;
+}
+
+/* Applies and adds a MATCHES record if any filter matches. */
+static void
+add_matches(struct broker *b, struct leader_queue *lq)
+{
+    size_t size = sizeof lq->matches;
+    static const uint8_t none[MATCHES_BYTES];
+    if (memcmp(lq->matches, none, size) == 0)
+        return;
+    while (lq->matches[size - 1] == 0)
+        size--;
+    struct record record;
+    record.type = RECORD_MATCHES;
+    record.queue = lq->queue->number;
+    record.matches = slice_of(lq->matches, size);
+    topic_set_matches(lq->queue->topic, record.matches);
+    batch_add(b, lq, &record);
+}
+
+void
+fanout_publish(struct broker *b,
+               struct leader_queue *lq,
+               const struct publish_fields *requested,
+               const struct blob *body,
+               const struct record_publish *publish,
+               const struct labels *labels)
+{
+    struct queue *q = lq->queue;
+    const struct topic *t = q->topic;
+    uint8_t envelope[ENVELOPE_BYTES];
+    struct record record;
+    struct record_publish *p = &record.publish;
+    record.type = RECORD_PUBLISH;
+    record.queue = q->number;
+    *p = *publish;
+    /* Topic messages are always logged, because the archive is built from the log. */
+    if (p->fields.durability == 0)
+        p->fields.durability = 1;
+    /* Keep acceptance times from decreasing if the previous leader's clock was
+     * ahead. */
+    if (p->fields.received_ms < t->last_ms)
+        p->fields.received_ms = t->last_ms;
+    if (lq->matched_body != body)
+        (void)match_filters(b, lq, body, &p->fields, labels);
+    lq->matched_body = NULL;
+    p->order = leave_full_ones_behind(b, lq, &p->fields);
+    p->envelope =
+        envelope_write(envelope, t->end.sequence, labels,
+                       subscriber_container_to_archive(b, q), slice_from_text(""));
+    p->fields.envelope_size = (uint16_t)p->envelope.size;
+    uint64_t max_bytes = overflow_archive_max_bytes(b, q);
+    p->location = topic_next_location_within(t, max_bytes, p->fields.received_ms);
+
+    batch_begin(b, p->fields.durability == 2);
+    add_matches(b, lq);
+    p->encoded = batch_add(b, lq, &record);
+    reply_log_add_body_ref(b, requested, p->encoded, p->fields.body_size);
+    topic_publish(b->state, q, p, subscription_enqueued_cb, b);
+    backfills_on_publish(b, q, p);
+    work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
+    if (p->location.is_archived)
+        disk_space_archived(b, q, p->encoded.size);
+    if (topic_archive_bytes(t) > max_bytes)
+        fanout_trim(b, lq);
+}
+
+/* --- Archive limits --- */
+
+/* The record is synced, because nodes delete files when it commits and a power failure
+ * must not undo it. */
+uint64_t
+fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count)
+{
+    uint64_t before = topic_archive_bytes(q->topic);
+    struct record record;
+    record.type = RECORD_TOPIC_TRIM;
+    record.queue = q->number;
+    record.count = count;
+    batch_begin(b, true);
+    topic_trim(b->state, q, count);
+    batch_add(b, leader_queue_of(q), &record);
+    uint64_t dropped_bytes = before - topic_archive_bytes(q->topic);
+    b->disk.archived_bytes -= (int64_t)dropped_bytes;
+    return dropped_bytes;
+}
+
+/* Returns the archive position of the first message that a subscription has yet to read and that its
+ * queue would still retain, or TOPIC_NOT_NEEDED. A JMS subscriber cannot retain messages forever,
+ * because any consumer can create one. */
+static uint64_t
+retained_from(const struct broker *b, const struct topic *t)
+{
+    uint64_t from = TOPIC_NOT_NEEDED;
+    work_charge(b, WORK_VISIT_STEPS * t->subscription_count);
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        if (!sub->fields.position.is_behind || sub->queue == NULL)
+            continue;
+        uint64_t keep_ms = 1000 * sub->queue->settings[SETTING_RETENTION_SECS];
+        if (keep_ms == 0 && name_is_subscriber(sub->fields.queue))
+            continue;
+        struct cursor oldest =
+            topic_seek(t, keep_ms == 0 ? 0 : excess_u64(b->clock.time_ms, keep_ms));
+        from = min_u64(from,
+                       max_u64(oldest.position, sub->fields.position.cursor.position));
+    }
+    return from;
+}
+
+/* Returns the archive position before which the messages are too old to keep. */
+static uint64_t
+expired_before(const struct broker *b, const struct queue *q)
+{
+    const struct topic *t = q->topic;
+    uint64_t from_ms =
+        excess_u64(b->clock.time_ms, DAY_MS * q->settings[SETTING_ARCHIVE_DAYS]);
+    if (t->first == t->count || t->segments[t->first].last_ms >= from_ms)
+        return 0;
+    return min_u64(topic_seek(t, from_ms).position, retained_from(b, t));
+}
+
+void
+fanout_trim(struct broker *b, struct leader_queue *lq)
+{
+    struct queue *q = lq->queue;
+    const struct topic *t = q->topic;
+    bool is_overflow = q->settings[SETTING_ARCHIVE_MAX_BYTES] == 0;
+    if (is_overflow && queue_is_importing(q))
+        return; /* The subscribers that need the overflow are imported after it. */
+    /* overflow_trim() limits the size of an overflow. */
+    uint64_t max_bytes =
+        is_overflow ? UINT64_MAX : q->settings[SETTING_ARCHIVE_MAX_BYTES];
+    uint64_t needed_from =
+        max_u64(is_overflow ? overflow_needed_from(q) : 0, expired_before(b, q));
+    uint32_t count = 0;
+    for (; count < t->count - t->first && count < LIMIT_BULK_MESSAGES; count++) {
+        const struct archive_segment *segment = &t->segments[t->first + count];
+        if (t->end.position - segment->start.position <= max_bytes &&
+            segment->start.position + segment->size_bytes > needed_from)
+            break;
+    }
+    if (count > 0)
+        fanout_drop_segments(b, q, count);
+}
+
+void
+broker_drop_segments(struct broker *b, uint64_t topic, uint32_t count)
+{
+    struct queue *q = state_queue(b->state, topic);
+    uint64_t before = topic_archive_bytes(q->topic);
+    assert(b->is_leading && count > 0);
+    batch_pin(b);
+    for (; count > LIMIT_BULK_MESSAGES; count -= LIMIT_BULK_MESSAGES)
+        fanout_drop_segments(b, q, LIMIT_BULK_MESSAGES);
+    fanout_drop_segments(b, q, count);
+    audit_trim(b, q, EVENT_DROP, before - topic_archive_bytes(q->topic));
+    batch_unpin(b);
+}

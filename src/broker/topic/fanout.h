@@ -1,0 +1,56 @@
+/* Publishes messages to topics and enforces the limits of their archives. */
+#ifndef HF_BROKER_FANOUT_H
+#define HF_BROKER_FANOUT_H
+
+#include "broker/memory.h"
+#include "rpc/rpc.h"
+
+struct broker;
+struct leader_queue;
+struct queue;
+struct tenant;
+
+/* Returns an upper bound in bytes on the records about subscriptions that one request with
+ * `count` messages to this topic can add to the log. These records mark subscriptions as behind
+ * and list the filters that match. */
+uint64_t fanout_max_bytes(const struct queue *topic, unsigned count);
+/* Performs the topic-specific checks of publish_check(), and charges the work of the topic's
+ * filters to the publishing tenant. `charge` is the result of publish_charge(). Returns 0,
+ * FAILURE_FILTER_WORK, FAILURE_FILTER_RATE, or an error of memory_admit() or
+ * storage_quota_check_disk() for all copies together. If a matching subscription is full and
+ * cannot catch up later (broker/topic/overflow.h), returns the result of subscription_full_code(). */
+unsigned fanout_check(const struct broker *b,
+                      const struct leader_queue *lq,
+                      struct tenant *tenant,
+                      const struct publish_fields *publish,
+                      struct memory_charge charge);
+/* Returns what all copies of a topic message add to the publisher's usage. `charge` is the result of
+ * publish_charge(). fanout_check() must just have evaluated the filters for the message. */
+struct memory_charge fanout_charge(const struct broker *b,
+                                   const struct leader_queue *lq,
+                                   const struct publish_fields *publish,
+                                   struct memory_charge charge);
+/* Publishes a message to a topic, and assigns its delivery order, envelope
+ * (queue/topic/envelope.h) and archive location. `body` is the blob that `publish` borrows from. Subscriptions with full queues are first marked as
+ * behind, so that they catch up from the archive later. The caller must call
+ * dispatch_dirty() to deliver the copies. */
+void fanout_publish(struct broker *b,
+                    struct leader_queue *lq,
+                    const struct publish_fields *asked,
+                    const struct blob *body,
+                    const struct record_publish *publish,
+                    const struct labels *labels);
+/* Drops the oldest count segments of a topic with one record, and returns their total size.
+ * count is 1 to LIMIT_BULK_MESSAGES. */
+uint64_t fanout_drop_segments(struct broker *b, struct queue *q, uint32_t count);
+/* Drops the segments that exceed archive-days or archive-max-bytes, and those of an overflow
+ * (broker/topic/overflow.h) that all subscribers have read. A segment outlasts archive-days while a
+ * subscription has yet to read it, unless the retention of that queue has also ended. */
+void fanout_trim(struct broker *b, struct leader_queue *lq);
+
+/* Returns the shortest retention-secs of the queues that will receive a message, or 0 if none of
+ * them has one. A JMS subscriber counts only if no other queue would retain the message for longer.
+ * fanout_check() must just have evaluated the filters for the message. */
+uint64_t fanout_retention_secs(const struct broker *b, const struct leader_queue *lq);
+
+#endif

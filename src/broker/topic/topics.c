@@ -1,0 +1,471 @@
+/* Creates topics, and creates, changes and deletes subscriptions. Most of these
+ * operations need several log records. For example, one record creates a queue and a
+ * second one turns it into a topic. All records of an operation are in one Raft log
+ * entry, so the operation is atomic on every node. */
+#include "broker/topic/topics.h"
+
+#include "base/minmax.h"
+#include "broker/admin/audit.h"
+#include "broker/tenant/change_rate.h"
+#include "broker/tenant/grants.h"
+#include "broker/internal.h"
+#include "broker/admin/operate.h"
+#include "broker/tenant/quota.h"
+#include "broker/delivery/retry.h"
+#include "broker/topic/rewind.h"
+#include "broker/client/subscriber.h"
+#include "broker/admin/task.h"
+#include "queue/record/record_check.h"
+
+#include <assert.h>
+#include <string.h>
+
+#define SUFFIX_BYTES (sizeof SUBSCRIPTION_DLQ_SUFFIX - 1)
+
+unsigned
+topics_check_queue(const struct broker *b,
+                   const struct queue_spec *spec,
+                   uint32_t count)
+{
+    assert(b->is_leading);
+    if (b->state->queue_count + count > LIMIT_QUEUES ||
+        !operate_has_queue_ids(b, count))
+        return FAILURE_QUEUES;
+    enum status status = operate_check_queue(b, spec);
+    if (status == ST_OK || status == ST_FULL)
+        return status == ST_OK ? operate_admit_queues(b, count) : FAILURE_NO_DISK_SPACE;
+    if (status == ST_CORRUPT)
+        return FAILURE_INTERNAL;
+    return status == ST_EXISTS ? FAILURE_NAME_TAKEN : FAILURE_NAME;
+}
+
+unsigned
+broker_create_topic(struct broker *b, const struct queue_spec *spec)
+{
+    char name[STORED_NAME_BYTES + 1];
+    struct queue_spec stored = *spec;
+    stored.name = name_of_topic(spec->name, name);
+    unsigned code = topics_check_queue(b, &stored, 1);
+    if (code != 0)
+        return code;
+    struct record record;
+    batch_pin(b);
+    record.type = RECORD_TOPIC_CREATE;
+    record.queue = operate_create_queue(b, &stored)->number;
+    operate_apply(b, &record);
+    audit_creation(b, state_queue(b->state, record.queue));
+    batch_unpin(b);
+    return 0;
+}
+
+/* --- Subscriptions --- */
+
+static unsigned
+check_options(const struct subscription_options *options)
+{
+    if (options->form >= FORM_COUNT ||
+        options->notes.size > LIMIT_SUBSCRIPTION_NOTES_BYTES)
+        return FAILURE_ARGUMENT;
+    if (options->language >= FILTER_LANGUAGE_COUNT)
+        return FAILURE_TOPIC_FILTER;
+    return options->fallback.size == 0 || operate_is_queue_name(options->fallback)
+               ? 0
+               : FAILURE_NAME;
+}
+
+/* Checks that the current actor may store growth_bytes more for subscriptions. Returns 0 or an
+ * error code. */
+static unsigned
+admit_bytes(const struct broker *b, uint64_t growth_bytes)
+{
+    if (growth_bytes == 0)
+        return 0;
+    if (b->is_full)
+        return FAILURE_NO_DISK_SPACE;
+    if (b->state->subscriptions_bytes + growth_bytes >
+        memory_pool_bytes(b, ACCOUNT_SUBSCRIPTIONS))
+        return FAILURE_SUBSCRIPTIONS;
+    return memory_admit_objects(b, operate_creator(b), ACCOUNT_SUBSCRIPTIONS,
+                                growth_bytes);
+}
+
+/* Returns true if a new subscription must not involve q, because q is being moved
+ * or imported. An import (is_import) may still use a queue or topic that is being
+ * imported. q may be NULL. */
+static bool
+is_blocked(const struct queue *q, bool is_import)
+{
+    return q != NULL && queue_is_fenced(q) && !(is_import && queue_is_importing(q));
+}
+
+/* Stores the options in the SUBSCRIPTION_SET record, and charges their memory to the current actor.
+ * The other fields of the record must be set. Returns 0 or an error code. */
+static unsigned
+set_options(const struct broker *b,
+            const struct subscription_options *options,
+            bool is_import,
+            struct record *record)
+{
+    struct subscription_fields *fields = &record->subscription;
+    const struct tenant *creator = operate_creator(b);
+    unsigned code = check_options(options);
+    if (code != 0)
+        return code;
+    if (is_blocked(state_queue(b->state, record->queue), is_import) ||
+        is_blocked(state_queue_by_name(b->state, fields->queue), is_import) ||
+        is_blocked(state_queue_by_name(b->state, options->fallback), is_import))
+        return FAILURE_MOVING;
+    /* JMS clients create subscribers without filters at a high rate, and do not retry. */
+    if (!is_import && options->filter.size + options->notes.size > 0)
+        code = change_rate_admit(b, state_queue_by_name(b->state, fields->queue),
+                                 options->filter.size + options->notes.size);
+    if (code != 0)
+        return code;
+    struct predicate *predicate =
+        predicate_compile(options->language, options->filter, NULL);
+    if (predicate == NULL)
+        return FAILURE_TOPIC_FILTER;
+    uint64_t cost_bytes =
+        SUBSCRIPTION_COST_BYTES + options->filter.size + options->notes.size +
+        (options->language == FILTER_NONE ? 0 : predicate_size_bytes(predicate));
+    predicate_free(predicate);
+    uint64_t account = creator != NULL ? creator->account : fields->account;
+    code = admit_bytes(
+        b, excess_u64(cost_bytes, account == fields->account ? fields->cost_bytes : 0));
+    if (code != 0)
+        return code;
+    fields->options = *options;
+    fields->account = account;
+    fields->cost_bytes = (uint32_t)cost_bytes;
+    return record_decodes(record) ? 0 : FAILURE_INTERNAL;
+}
+
+/* Returns the lowest unused slot, which is the number that identifies a subscription
+ * within its topic. The topic must have fewer than LIMIT_SUBSCRIPTIONS
+ * subscriptions. */
+static uint16_t
+free_slot(const struct topic *t)
+{
+    bool is_used[LIMIT_SUBSCRIPTIONS] = {false};
+    uint16_t slot = 0;
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        is_used[t->subscriptions[i]->fields.slot] = true;
+    while (is_used[slot])
+        slot++;
+    return slot;
+}
+
+static struct uuid
+new_id(struct broker *b, uint16_t slot)
+{
+    struct uuid mask = clock_session_id(&b->clock);
+    mask.b[UUID_SIZE - 2] = (uint8_t)((slot + 1) >> 8);
+    mask.b[UUID_SIZE - 1] = (uint8_t)(slot + 1);
+    return subscription_id_from_mask(mask);
+}
+
+/* Builds the SUBSCRIPTION_SET record of a new subscription, but leaves the record's
+ * owner field for the caller to set. Returns 0 or an error code. */
+static unsigned
+plan_subscription(struct broker *b,
+                  const struct queue *topic,
+                  struct slice queue,
+                  const struct subscription_options *options,
+                  uint64_t from_ms,
+                  bool is_import,
+                  struct record *ret_record)
+{
+    assert(b->is_leading);
+    if (topic == NULL || topic->topic == NULL)
+        return FAILURE_NO_TOPIC;
+    if (subscription_find(topic, queue) != NULL)
+        return FAILURE_BOUND;
+    if (topic->topic->subscription_count >= LIMIT_SUBSCRIPTIONS)
+        return FAILURE_SUBSCRIPTIONS;
+    if (from_ms != 0 && !topic_reaches_back(b, topic, from_ms))
+        return FAILURE_RANGE;
+    uint16_t slot = free_slot(topic->topic);
+    ret_record->type = RECORD_SUBSCRIPTION_SET;
+    ret_record->queue = topic->number;
+    ret_record->subscription = (struct subscription_fields){
+        .queue = queue,
+        .id = new_id(b, slot),
+        .slot = slot,
+        .position = {.is_behind = from_ms != 0,
+                     .cursor = topic_seek(topic->topic, from_ms),
+                     .from_ms = min_u64(from_ms, b->clock.time_ms)},
+    };
+    /* A JMS subscriber needs no grantor, because its consumers need a permission on the topic. */
+    if (!name_is_subscriber(queue))
+        ret_record->subscription.grantor = grants_current_grantor(b);
+    return set_options(b, options, is_import, ret_record);
+}
+
+/* Adds and applies a SUBSCRIPTION_SET record, and returns the resulting subscription. The record
+ * is encoded first, because it may borrow from the subscription that it replaces. */
+static const struct subscription *
+store(struct broker *b, const struct record *record)
+{
+    batch_begin(b, true);
+    batch_add(b, NULL, record);
+    const struct subscription *sub = subscription_set(
+        b->state, state_queue(b->state, record->queue), &record->subscription);
+    catch_up_update(b, sub);
+    return sub;
+}
+
+/* Stores a new subscription. Its grantor may have been revoked since the command was authorized. */
+static void
+store_new(struct broker *b, const struct record *record, bool is_dedicated)
+{
+    const struct subscription *sub = store(b, record);
+    audit_subscribe(b, sub, is_dedicated);
+    grants_enforce_binding(b, sub);
+}
+
+unsigned
+broker_bind(struct broker *b,
+            const struct queue *topic,
+            struct slice queue,
+            const struct subscription_options *options,
+            uint64_t from_ms)
+{
+    struct record record;
+    struct tenant *creator = operate_creator(b);
+    const struct queue *q = state_queue_by_name(b->state, queue);
+    if (!operate_is_queue_name(queue))
+        return FAILURE_NAME;
+    unsigned code =
+        plan_subscription(b, topic, queue, options, from_ms, false, &record);
+    if (code != 0)
+        return code;
+    if (q == NULL && !options->outlives_queue)
+        return FAILURE_NO_QUEUE;
+    /* A subscription counts towards max-queues only if that quota was set explicitly.
+     * The automatic quota is a share of the cluster's unused queues, and a subscription
+     * uses no queue. The limit on the memory of a tenant's subscriptions applies
+     * instead. */
+    if (creator != NULL && quota_get(&creator->quotas, QUOTA_QUEUES) != QUOTA_AUTO)
+        code = quota_admit(creator, QUOTA_QUEUES, 1, 0);
+    if (code != 0)
+        return code;
+    record.subscription.owner = slice_from_text(creator == NULL ? "" : creator->id);
+    batch_pin(b);
+    store_new(b, &record, false);
+    batch_unpin(b);
+    return 0;
+}
+
+unsigned
+topics_import_binding(struct broker *b,
+                      const struct queue *topic,
+                      const struct subscription_fields *from)
+{
+    struct record record;
+    struct subscription_fields *fields = &record.subscription;
+    unsigned code =
+        plan_subscription(b, topic, from->queue, &from->options, 0, true, &record);
+    if (code != 0)
+        return code;
+    if (state_queue_by_name(b->state, from->queue) == NULL &&
+        !from->options.outlives_queue)
+        return FAILURE_NO_QUEUE;
+    const struct topic *t = topic->topic;
+    fields->position = from->position;
+    /* SNS clients refer to a subscription by its id, so keep the exported id if possible.
+     * The id contains the subscription's slot number in the topic, so that slot must be
+     * free. */
+    bool is_slot_free = true;
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        is_slot_free = is_slot_free && t->subscriptions[i]->fields.slot != from->slot;
+    if (is_slot_free) {
+        fields->slot = from->slot;
+        fields->id = from->id;
+    }
+    fields->owner = from->owner;
+    fields->account = from->owner.size > 0 ? account_id_of_key(from->owner) : 0;
+    fields->grantor = from->grantor;
+    audit_subscribe(b, store(b, &record), false);
+    return 0;
+}
+
+unsigned
+broker_set_subscription(struct broker *b,
+                        const struct subscription *sub,
+                        const struct subscription_options *options)
+{
+    struct record record;
+    assert(b->is_leading);
+    if (sub->queue == NULL && !options->outlives_queue)
+        return FAILURE_NO_QUEUE;
+    record.type = RECORD_SUBSCRIPTION_SET;
+    record.queue = sub->topic->number;
+    record.subscription = sub->fields;
+    unsigned code = set_options(b, options, false, &record);
+    if (code != 0)
+        return code;
+    if (options->fallback.size > 0 &&
+        !slice_equal(options->fallback, sub->fields.options.fallback))
+        record.subscription.grantor = grants_current_grantor(b);
+    batch_pin(b);
+    sub = store(b, &record);
+    audit_subscription(b, sub, EVENT_FILTER);
+    grants_enforce_binding(b, sub);
+    batch_unpin(b);
+    return 0;
+}
+
+const struct subscription *
+topics_set_grantor(struct broker *b,
+                   const struct subscription *sub,
+                   struct slice grantor)
+{
+    struct record record = {.type = RECORD_SUBSCRIPTION_SET,
+                            .queue = sub->topic->number,
+                            .subscription = sub->fields};
+    record.subscription.grantor = grantor;
+    return store(b, &record);
+}
+
+void
+broker_unbind(struct broker *b, const struct subscription *sub)
+{
+    struct record record;
+    assert(b->is_leading);
+    record.type = RECORD_SUBSCRIPTION_DELETE;
+    record.queue = sub->topic->number;
+    record.subscription = (struct subscription_fields){.queue = sub->fields.queue};
+    subscriber_pause_if_denied(b, sub);
+    batch_pin(b);
+    catch_up_drop(b, sub);
+    task_runners_cancel_replays(b, sub);
+    audit_subscription(b, sub, EVENT_SUBSCRIPTION_DELETE);
+    batch_add(b, NULL, &record);
+    subscription_delete(b->state, subscription_find(sub->topic, sub->fields.queue));
+    batch_unpin(b);
+}
+
+static void
+set_paused(struct broker *b,
+           const struct subscription *sub,
+           bool is_paused,
+           bool is_suspended)
+{
+    const struct queue *q = sub->queue;
+    struct subscription_position position = sub->fields.position;
+    assert(b->is_leading);
+    if (position.is_paused == is_paused && position.is_suspended == is_suspended)
+        return;
+    position.is_suspended = is_suspended;
+    if (!position.is_behind)
+        position.cursor = sub->topic->topic->end;
+    position.is_behind = true;
+    position.is_paused = is_paused;
+    if (position.rewind.has_ended) {
+        position.rewind.has_ended = false;
+        position.rewind.until_ms = 0;
+    }
+    batch_pin(b);
+    subscription_move(b, sub, &position, true);
+    audit_subscription(b, sub, is_paused ? EVENT_PAUSE : EVENT_RESUME);
+    task_runners_cancel_replays(b, sub);
+    if (q != NULL && queue_is_suspended(b->state, q)) {
+        task_runners_cancel(b, leader_queue_of(q));
+        task_runners_cancel(b, leader_queue_of(task_source(b->state, q, TASK_REDRIVE)));
+    }
+    batch_unpin(b);
+}
+
+void
+broker_set_paused(struct broker *b, const struct subscription *sub, bool is_paused)
+{
+    set_paused(b, sub, is_paused, false);
+}
+
+void
+topics_set_suspended(struct broker *b,
+                     const struct subscription *sub,
+                     bool is_suspended)
+{
+    set_paused(b, sub, is_suspended, is_suspended);
+}
+
+/* Each subscription can have a replay and a dry run of a replay to cancel. Each
+ * cancellation adds a TASK_SET record, and that of the real replay also adds an event.
+ * None of these three records has more than 1 KiB of text. */
+_Static_assert(
+    LIMIT_SUBSCRIPTIONS * 3 * (2 * BATCH_RECORD_FIXED_BYTES + 1024) <=
+        BATCH_GROUP_MAX_BYTES - LIMIT_ENTRY_CLOSE_BYTES,
+    "cancelling the replays of a topic could exceed the size limit of a log entry");
+
+void
+topic_stop_backfills(struct broker *b, const struct queue *topic)
+{
+    for (uint32_t i = 0; i < topic->topic->subscription_count; i++) {
+        catch_up_drop(b, topic->topic->subscriptions[i]);
+        task_runners_cancel_replays(b, topic->topic->subscriptions[i]);
+    }
+}
+
+/* --- Dedicated queues --- */
+
+void
+subscription_defaults(uint64_t *settings)
+{
+    settings[SETTING_LEASE_SECS] = 60;
+    retry_set_default_limit(settings);
+    settings[SETTING_DLQ_RETENTION_SECS] = 14 * DAY_MS / 1000;
+    settings[SETTING_KEY_MODE] = KEY_MODE_ORDERED;
+}
+
+/* Returns the definition of a dedicated queue's dead-letter queue, NAME.dlq. That queue
+ * gets the dedicated queue's limits but not its delivery policies. It therefore never
+ * dead-letters messages, and messages with the same message key do not wait for each
+ * other. */
+static struct queue_spec
+spec_of_dlq(const struct queue_spec *of, char name[LIMIT_QUEUE_NAME_BYTES])
+{
+    struct queue_spec dlq = {.name = slice_of(name, of->name.size + SUFFIX_BYTES),
+                             .tier = of->tier};
+    memcpy(mempcpy(name, of->name.data, of->name.size), SUBSCRIPTION_DLQ_SUFFIX,
+           SUFFIX_BYTES);
+    dlq.logins[ROLE_ADMIN] = of->logins[ROLE_ADMIN];
+    settings_defaults(of->tier, 0, dlq.settings);
+    memcpy(dlq.settings, of->settings, SETTING_BASE_COUNT * sizeof *dlq.settings);
+    dlq.settings[SETTING_RETENTION_SECS] = of->settings[SETTING_DLQ_RETENTION_SECS];
+    dlq.settings[SETTING_DLQ_RETENTION_SECS] = of->settings[SETTING_DLQ_RETENTION_SECS];
+    return dlq;
+}
+
+/* Creates the dedicated queue and its dead-letter queue. Both count against the
+ * creator's max-queues quota, so the subscription is not counted in addition. */
+unsigned
+broker_create_subscription(struct broker *b, const struct subscription_spec *spec)
+{
+    char dlq_name[LIMIT_QUEUE_NAME_BYTES];
+    struct queue_spec queue = spec->queue;
+    struct record subscribe;
+    struct record dedicate;
+    unsigned code =
+        name_is_topic(queue.name) ? FAILURE_NAME : topics_check_queue(b, &queue, 1);
+    if (code != 0)
+        return code;
+    if (queue.name.size + SUFFIX_BYTES > LIMIT_QUEUE_NAME_BYTES)
+        return FAILURE_NAME;
+    code = plan_subscription(b, state_topic_by_name(b->state, spec->topic), queue.name,
+                             &spec->options, spec->from_ms, false, &subscribe);
+    if (code != 0)
+        return code;
+    struct queue_spec dlq = spec_of_dlq(&queue, dlq_name);
+    code = topics_check_queue(b, &dlq, 2);
+    if (code != 0)
+        return code;
+    batch_pin(b);
+    queue.settings[SETTING_DEAD_LETTER_QUEUE] = operate_create_queue(b, &dlq)->number;
+    dedicate.type = RECORD_QUEUE_DEDICATE;
+    dedicate.queue = operate_create_queue(b, &queue)->number;
+    operate_apply(b, &dedicate);
+    store_new(b, &subscribe, true);
+    batch_unpin(b);
+    return 0;
+}

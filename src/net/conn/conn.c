@@ -1,0 +1,206 @@
+/* Creates and frees connections, and handles their libevent callbacks and timers.
+ *
+ * A callback never frees a connection. conn_drop() closes the socket and unlinks the
+ * connection, and the worker frees it at the end of the iteration.
+ *
+ * Each connection has one timer for the earliest of its deadlines
+ * (conn_set_deadline()). Postponing a deadline does not update the timer. If the timer
+ * expires early, it is simply set again. */
+#include "net/conn/conn.h"
+
+#include "net/conn/conn_steps.h"
+
+#include "base/mem.h"
+
+#include <assert.h>
+#include <unistd.h>
+
+#define CLOCK_STEP_MS 10 /* The resolution of the kernel's socket timestamps. */
+
+static void
+advance(struct conn *c)
+{
+    if (c->write_wants_read) {
+        c->write_wants_read = false;
+        conn_flush(c);
+    }
+    if (c->state == CONN_SNIFF)
+        conn_sniff(c);
+    if (c->state == CONN_TLS)
+        conn_handshake(c);
+    if (conn_is_reading(c))
+        conn_read(c);
+    else if (c->state == CONN_FLUSH || c->state == CONN_LINGER)
+        conn_discard(c);
+}
+
+static void
+on_readable(evutil_socket_t fd, short what, void *ctx)
+{
+    (void)fd;
+    (void)what;
+    advance(ctx);
+}
+
+static void
+on_writable(evutil_socket_t fd, short what, void *ctx)
+{
+    (void)fd;
+    (void)what;
+    struct conn *c = ctx;
+    if (c->state == CONN_TLS) {
+        advance(c);
+        return;
+    }
+    bool read_waited = c->read_wants_write;
+    c->read_wants_write = false;
+    conn_flush(c);
+    if (read_waited && conn_is_reading(c) && !c->is_stalled)
+        conn_read(c);
+}
+
+/* Returns true if no data has arrived since the probe. This queries the kernel, because
+ * a stalled connection does not read its socket. */
+static bool
+is_silent(const struct conn *c)
+{
+    return socket_last_received_ms(c->fd) + CLOCK_STEP_MS < c->probed_ms;
+}
+
+static void
+on_timer(struct timer *timer)
+{
+    struct conn *c = CONTAINER_OF(timer, struct conn, timer);
+    uint64_t now = worker_now_ms(c->worker);
+    switch (conn_next_due(c, now)) {
+    case CONN_DUE_NOTHING:
+        break;
+    case CONN_DUE_CLOSE:
+        conn_drop(c, "close timed out");
+        break;
+    case CONN_DUE_LOGIN:
+        conn_drop(c, "login timed out");
+        break;
+    case CONN_DUE_MESSAGE:
+        conn_send_close(c, CLOSE_REASON_TOO_SLOW);
+        break;
+    case CONN_DUE_STUCK:
+        conn_drop_slow(c, "\"the client stopped reading, closing\"");
+        break;
+    case CONN_DUE_PROBE:
+        if (is_silent(c))
+            conn_drop(c, "no response to the liveness probe");
+        c->probed_ms = 0;
+        break;
+    case CONN_DUE_SILENCE:
+        conn_check_silence(c);
+        break;
+    case CONN_DUE_THROTTLE:
+        conn_end_throttle(c);
+        break;
+    case CONN_DUE_PROTOCOL:
+        conn_tick(c);
+        break;
+    }
+    if (c->state != CONN_DEAD)
+        conn_set_deadline(c);
+}
+
+static void
+on_evicted(void *ctx)
+{
+    conn_drop(ctx, "evicted before login to admit a new connection");
+}
+
+static void
+init_stream(struct conn *c)
+{
+    struct worker *w = c->worker;
+    c->stream = (struct stream){
+        .due_ms = UINT64_MAX,
+        .ops = conn_stream_ops(),
+        .tick = &w->tick,
+        .number = worker_next_conn_id(w),
+        .active_ms = worker_now_ms(w),
+        .out = {.spare = &w->spare},
+    };
+}
+
+static struct conn *
+create_conn(struct arrival *a)
+{
+    struct worker *w = a->worker;
+    struct conn *c = mem_try_calloc(1, sizeof(*c));
+    if (c == NULL)
+        return NULL;
+    c->worker = w;
+    c->fd = a->fd;
+    c->accepted_ms = a->accepted_ms;
+    c->last_write_ms = worker_now_ms(w);
+    c->window_bytes = LIMIT_PENDING_BYTES;
+    list_init(&c->logins);
+    init_stream(c);
+    c->listener = &w->shared->listeners[a->listener];
+    c->stream.thread_context = w->context[a->listener];
+    c->stream.is_plaintext = c->listener->is_plain;
+    c->tenant = &w->budget.unauthenticated;
+    c->pool = a->pool;
+    c->admission = a->admission;
+    c->timer.cb = on_timer;
+    int result = event_assign(&c->read_event, w->base, c->fd, EV_READ | EV_PERSIST,
+                              on_readable, c);
+    assert(result == 0);
+    result = event_assign(&c->write_event, w->base, c->fd, EV_WRITE | EV_PERSIST,
+                          on_writable, c);
+    assert(result == 0);
+    /* admission_own() fails only for an evicted connection, and route_arrival() has
+     * already checked that this one was not evicted. */
+    (void)admission_own(c->admission, on_evicted, c);
+    a->fd = -1;
+    a->admission = NULL;
+    return c;
+}
+
+void
+conn_start(struct arrival *a)
+{
+    struct worker *w = a->worker;
+    struct conn *c = create_conn(a);
+    arrival_free(a);
+    if (c == NULL)
+        return;
+    map_insert(&w->by_number, &c->in_map, map_hash_u64(c->stream.number));
+    list_push_back(&w->conns, &c->in_conns);
+    w->counts.open_clients++;
+    conn_want_read(c, true);
+    if (c->state != CONN_DEAD)
+        conn_set_deadline(c);
+}
+
+void
+conn_set_all_deadlines(struct worker *w)
+{
+    LIST_FOREACH (node, &w->conns) {
+        conn_set_deadline(CONTAINER_OF(node, struct conn, in_conns));
+    }
+}
+
+void
+conn_drop_all(struct worker *w, const char *cause)
+{
+    LIST_FOREACH_SAFE (node, &w->conns) {
+        conn_drop(CONTAINER_OF(node, struct conn, in_conns), cause);
+    }
+}
+
+void
+conn_free(struct conn *c)
+{
+    assert(c->state == CONN_DEAD);
+    SSL_free(c->ssl);
+    queue_cache_put(c->queue);
+    budget_put_tenant(&c->worker->budget, c->tenant);
+    bytes_fini(&c->rest);
+    output_fini(&c->stream.out);
+    mem_free(c);
+}

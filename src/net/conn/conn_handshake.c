@@ -1,0 +1,208 @@
+/* Handles a connection from its first byte to the end of the TLS handshake.
+ *
+ * A first byte of 0x16 begins a TLS handshake. Any other byte is rejected, unless the
+ * listener is plaintext or the byte begins the header with which the listener's
+ * protocol requests TLS. Nothing beyond that header is read, because OpenSSL reads
+ * directly from the socket.
+ *
+ * A handshake needs a signature, which takes up to a millisecond. Each iteration
+ * therefore performs only a few handshakes, and the next poll reports the remaining
+ * sockets again. When many clients reconnect at once, they do not delay the established
+ * connections. */
+#include "net/conn/conn_steps.h"
+
+#include "net/socket.h"
+
+#include <errno.h>
+#include <openssl/err.h>
+#include <string.h>
+
+#define TLS_HANDSHAKE_BYTE 0x16
+#define HANDSHAKES_A_TICK  8
+#define PRESSURE_ADMIT_MS  100
+
+/* Reads until c->rest contains size bytes. Returns false if more data is needed or the
+ * connection was dropped. */
+static bool
+read_up_to(struct conn *c, size_t size)
+{
+    while (c->rest.size < size) {
+        size_t missing = size - c->rest.size;
+        bytes_reserve(&c->rest, missing);
+        ssize_t got = recv(c->fd, c->rest.data + c->rest.size, missing, 0);
+        if (got < 0 && errno == EINTR)
+            continue;
+        if (got < 0 && errno == EAGAIN)
+            return false;
+        if (got <= 0) {
+            conn_drop(c, "closed within a header");
+            return false;
+        }
+        c->rest.size += (size_t)got;
+        c->worker->counts.received_bytes_total += (uint64_t)got;
+    }
+    return true;
+}
+
+/* Returns true if a new client may be admitted. Under memory pressure, clients are
+ * admitted slowly but not blocked, because they may be the consumers that will free the
+ * memory. Connections in the admin port's reserve are always admitted. */
+static bool
+may_admit(const struct conn *c)
+{
+    struct worker *w = c->worker;
+    if (c->pool == &w->shared->admin_reserve ||
+        !atomic_load_explicit(&w->shared->has_memory_pressure, memory_order_relaxed))
+        return true;
+    uint64_t now_ms = worker_now_ms(w);
+    if (now_ms < w->budget.next_ms)
+        return false;
+    w->budget.next_ms = now_ms + PRESSURE_ADMIT_MS;
+    return true;
+}
+
+static void
+begin_plain(struct conn *c)
+{
+    conn_advance(c, ADMISSION_VALIDATED);
+    if (!conn_open_protocol(c))
+        return;
+    conn_set_state(c, CONN_PREAUTH);
+    c->rest.is_secret = true;
+    /* These bytes were read to check for the header that requests TLS. They are
+     * ordinary input, so the protocol must parse them. */
+    if (c->rest.size > 0)
+        conn_parse_rest(c);
+}
+
+static void
+begin_tls(struct conn *c)
+{
+    conn_advance(c, ADMISSION_RECEIVED);
+    c->ssl = tls_accept(&c->worker->shared->tls, c->fd, &c->pace, c->listener);
+    if (c->ssl == NULL)
+        conn_drop(c, "out of memory");
+    else
+        conn_set_state(c, CONN_TLS);
+}
+
+/* Echoes the TLS request header and starts TLS. The send buffer is still empty, so the
+ * write cannot block. */
+static void
+upgrade(struct conn *c, struct slice header)
+{
+    bytes_fini(&c->rest);
+    c->stream.is_plaintext = false;
+    if (send(c->fd, header.data, header.size, MSG_NOSIGNAL) == (ssize_t)header.size)
+        begin_tls(c);
+    else
+        conn_drop(c, "write failed");
+}
+
+/* Rejects a plaintext client on a TLS listener. A client that appears to send text
+ * receives an explanation. */
+static void
+refuse_plain(struct conn *c, uint8_t first)
+{
+    if (first < 'A' || first > 'Z')
+        conn_drop(c, "not a TLS handshake");
+    else if (conn_open_protocol(c))
+        conn_send_close(c, CLOSE_REASON_NO_TLS);
+}
+
+/* Returns the first byte without consuming it. Returns -1 if there is none or the
+ * connection was dropped. */
+static int
+peek(struct conn *c)
+{
+    uint8_t first = 0;
+    ssize_t got = recv(c->fd, &first, 1, MSG_PEEK);
+    if (got == 1)
+        return first;
+    if (got == 0 || (errno != EAGAIN && errno != EINTR))
+        conn_drop(c, "closed before its first byte");
+    return -1;
+}
+
+void
+conn_sniff(struct conn *c)
+{
+    int first = c->rest.size > 0 ? c->rest.data[0] : peek(c);
+    if (first < 0)
+        return;
+    struct slice header = c->listener->protocol->tls_header;
+    bool may_upgrade = header.size > 0 && first == header.data[0];
+    if (may_upgrade && !read_up_to(c, header.size))
+        return;
+    bool is_upgrade =
+        may_upgrade && memcmp(c->rest.data, header.data, header.size) == 0;
+    bool is_wanted = c->listener->is_plain || first == TLS_HANDSHAKE_BYTE || is_upgrade;
+    if (!is_wanted)
+        refuse_plain(c, (uint8_t)first);
+    else if (!may_admit(c))
+        conn_drop(c, "memory pressure");
+    else if (is_upgrade)
+        upgrade(c, header);
+    else if (c->listener->is_plain)
+        begin_plain(c);
+    else
+        begin_tls(c);
+}
+
+/* Reports a handshake that failed because of the client's certificate. Only AMQP listeners
+ * request one. */
+static void
+report_rejected_certificate(struct conn *c)
+{
+    long result = SSL_get_verify_result(c->ssl);
+    if (result == X509_V_OK)
+        return;
+    socket_peer_text(c->fd, c->stream.peer_address);
+    c->stream.ops->auth_failed(
+        &c->stream,
+        &(struct auth_failure){.protocol = AUTH_AMQP,
+                               .reason = X509_verify_cert_error_string(result)});
+}
+
+static void
+shake_hands(struct conn *c)
+{
+    ERR_clear_error();
+    int result = SSL_do_handshake(c->ssl);
+    conn_account(c);
+    if (result == 1) {
+        tls_erase_handshake_keys(c->ssl);
+        conn_want_write(c, false);
+        if (c->state != CONN_DEAD && conn_open_protocol(c))
+            conn_set_state(c, CONN_PREAUTH);
+        return;
+    }
+    switch (SSL_get_error(c->ssl, result)) {
+    case SSL_ERROR_WANT_READ:
+        conn_want_write(c, false);
+        break;
+    case SSL_ERROR_WANT_WRITE:
+        conn_want_write(c, true);
+        break;
+    default:
+        report_rejected_certificate(c);
+        conn_drop(c, c->pace.is_over ? "too many TLS records without data"
+                                     : "TLS handshake failed");
+        break;
+    }
+}
+
+void
+conn_handshake(struct conn *c)
+{
+    if (c->worker->handshakes >= HANDSHAKES_A_TICK)
+        return;
+    uint64_t written = c->socket_written;
+    shake_hands(c);
+    if (c->state == CONN_DEAD || c->socket_written == written)
+        return;
+    /* Count only a handshake step that produced output, because the other steps are
+     * cheap. */
+    c->worker->handshakes++;
+    conn_advance(c, ADMISSION_VALIDATED);
+}

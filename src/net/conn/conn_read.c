@@ -1,0 +1,321 @@
+/* Reads a connection's input and applies back-pressure.
+ *
+ * Decrypted input goes into the worker's shared buffer, where the protocol parses it.
+ * Unconsumed bytes are saved in c->rest and passed again with the next input. If a
+ * client has too many pending requests or too much unsent output, the connection
+ * stalls. Its socket is not read, so the TCP window closes.
+ *
+ * When reading resumes, input can be in three places: c->rest, OpenSSL's buffer (which
+ * poll does not report), and the socket. conn_resume() processes them in that order. A
+ * connection whose stall ends, or that stopped reading for fairness, reaches
+ * conn_resume() through the worker's ready list. */
+#include "net/conn/conn_steps.h"
+
+#include <errno.h>
+#include <openssl/err.h>
+#include <string.h>
+
+/* The maximum reads per connection and event loop iteration. Each read has at most
+ * WORKER_BUFFER_BYTES. */
+#define READS_A_TICK    4
+/* The maximum TLS records per read. They are limited because even a tiny record takes
+ * time to decrypt. */
+#define RECORDS_A_READ  256
+/* A read that returns less than this has probably emptied the socket, because one read
+ * can return far more. */
+#define LITTLE_BYTES    8192
+/* Once the thread has read this many bytes in an iteration, each connection reads only
+ * one TLS record. */
+#define TICK_MAX_BYTES  (4u << 20)
+#define DISCARDS_A_TICK 8
+#define END_OF_STREAM   "end of stream"
+
+/* --- Back-pressure --- */
+
+static void
+stall(struct conn *c)
+{
+    c->is_stalled = true;
+    c->stalled_ms = worker_now_ms(c->worker);
+    conn_want_read(c, false);
+    if (c->is_blocked && c->state != CONN_DEAD)
+        conn_set_deadline(c);
+}
+
+static void
+end_stall(struct conn *c)
+{
+    c->is_stalled = false;
+    /* The stall does not count towards the message timeout. */
+    if (c->stream.partial.since_ms != 0)
+        c->stream.partial.since_ms += worker_now_ms(c->worker) - c->stalled_ms;
+    conn_want_read(c, true);
+    if (c->state != CONN_DEAD)
+        conn_set_deadline(c);
+}
+
+/* --- Parsing --- */
+
+/* Passes data to the protocol until the connection stalls (pauses reading for
+ * back-pressure), and returns the number of bytes consumed.
+ *
+ * The limits can change at any time, so the same check that ends the loop must also
+ * start the stall. With two checks, the loop could end without a stall, and the
+ * remaining input would not be parsed until the client sent more. */
+static size_t
+feed(struct conn *c, uint8_t *data, size_t size)
+{
+    size_t at = 0;
+    size_t used = 1;
+    while (conn_is_reading(c)) {
+        if (conn_is_over_limit(c)) {
+            stall(c);
+            break;
+        }
+        if (used == 0 || at == size)
+            break;
+        if (!conn_may_expand_input(c)) {
+            stall(c);
+            conn_join_wait_list(c);
+            break;
+        }
+        used = conn_parse(c, data + at, size - at);
+        at += used;
+    }
+    return at;
+}
+
+/* Parses c->rest followed by the new data, and saves the unconsumed bytes in c->rest.
+ * May modify data. */
+static void
+parse_input(struct conn *c, uint8_t *data, size_t size)
+{
+    bool has_rest = c->rest.size > 0;
+    /* Update is_secret only while the buffer is empty, because buffered input from
+     * before the login may contain a password. */
+    if (!has_rest)
+        c->rest.is_secret = c->state < CONN_OPEN;
+    if (has_rest) {
+        bytes_put(&c->rest, data, size);
+        data = c->rest.data;
+        size = c->rest.size;
+    }
+    size_t used = feed(c, data, size);
+    if (!conn_is_reading(c))
+        return;
+    if (!has_rest) {
+        bytes_put(&c->rest, data + used, size - used);
+    } else if (used == size) {
+        bytes_fini(&c->rest);
+    } else if (used > LITTLE_BYTES && size - used < OUTPUT_RECORD_BYTES) {
+        struct bytes little = {.is_secret = c->rest.is_secret};
+        bytes_put(&little, data + used, size - used);
+        bytes_fini(&c->rest);
+        c->rest = little;
+    } else if (used > 0) {
+        memmove(data, data + used, size - used);
+        c->rest.size = size - used;
+    }
+}
+
+void
+conn_parse_rest(struct conn *c)
+{
+    parse_input(c, NULL, 0);
+}
+
+/* --- Reading --- */
+
+static size_t
+read_plain(struct conn *c, uint8_t *out, size_t capacity, const char **ret_end)
+{
+    ssize_t got = recv(c->fd, out, capacity, 0);
+    if (got > 0) {
+        conn_count_bytes(c, (uint64_t)got, 0);
+        return (size_t)got;
+    }
+    if (got == 0)
+        *ret_end = END_OF_STREAM;
+    else if (errno != EAGAIN && errno != EINTR)
+        *ret_end = "read failed";
+    return 0;
+}
+
+/* Reads once from TLS or the plaintext socket. Returns 0 if no data is available or the
+ * connection was dropped. Sets *ret_end to the cause if the input has ended. */
+static size_t
+read_record(struct conn *c, uint8_t *out, size_t capacity, const char **ret_end)
+{
+    if (c->ssl == NULL)
+        return read_plain(c, out, capacity, ret_end);
+    ERR_clear_error();
+    int got = SSL_read(c->ssl, out, (int)capacity);
+    if (got > 0)
+        return (size_t)got;
+    switch (SSL_get_error(c->ssl, got)) {
+    case SSL_ERROR_WANT_READ:
+        break;
+    case SSL_ERROR_WANT_WRITE:
+        c->read_wants_write = true;
+        conn_want_write(c, true);
+        break;
+    case SSL_ERROR_ZERO_RETURN:
+        *ret_end = END_OF_STREAM;
+        break;
+    default:
+        *ret_end =
+            c->pace.is_over ? "too many TLS records without data" : "read failed";
+        break;
+    }
+    return 0;
+}
+
+/* Returns true if OpenSSL has buffered input, which poll does not report. */
+static bool
+has_pending(const struct conn *c)
+{
+    return c->ssl != NULL && SSL_has_pending(c->ssl) != 0;
+}
+
+static bool
+has_read_much(const struct worker *w)
+{
+    return w->counts.received_bytes_total - w->budget.received_before >= TICK_MAX_BYTES;
+}
+
+/* Reads input into the worker's shared buffer and returns the number of bytes read.
+ * Sets *ret_is_empty to true if no more input is available. */
+static size_t
+fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
+{
+    size_t size = 0;
+    unsigned max =
+        budget_is_free(&c->worker->budget, c->tenant) && !has_read_much(c->worker)
+            ? RECORDS_A_READ
+            : 1;
+    for (unsigned i = 0; i < max && size + OUTPUT_RECORD_BYTES <= WORKER_BUFFER_BYTES;
+         i++) {
+        size_t got =
+            read_record(c, c->worker->buffer + size, OUTPUT_RECORD_BYTES, ret_end);
+        size += got;
+        /* After a small read, assume that the socket is empty. This saves a system
+         * call. */
+        if (got == 0 || (size < LITTLE_BYTES && !has_pending(c))) {
+            *ret_is_empty = true;
+            return size;
+        }
+    }
+    *ret_is_empty = false;
+    return size;
+}
+
+/* Handles the end of the input, after the preceding data has been parsed. The
+ * connection is normally dropped, with two exceptions:
+ * - It stays open if it is sending or will send its final output, because the client
+ *   may have closed only its own direction.
+ * - It stays open if reading is paused while a request is in progress, so that the
+ *   request's memory remains counted. It detects the end again when it resumes
+ *   reading. */
+static void
+end_of_input(struct conn *c, const char *cause)
+{
+    if (c->state >= CONN_FLUSH || c->stream.is_input_closed ||
+        ((c->stream.is_busy || c->stream.large_reply_bytes != 0) && c->is_stalled))
+        return;
+    if (c->is_stalled && c->rest.size > 0 && strcmp(cause, END_OF_STREAM) == 0)
+        /* Stay open to parse the input in c->rest. The next read after that reports the
+         * end of the stream again. */
+        return;
+    /* Reply with close_notify if that does not block. Queued output is discarded. */
+    if (!c->is_blocked && c->ssl != NULL &&
+        (SSL_get_shutdown(c->ssl) & SSL_RECEIVED_SHUTDOWN) != 0)
+        (void)SSL_shutdown(c->ssl);
+    conn_drop(c, cause);
+}
+
+void
+conn_read(struct conn *c)
+{
+    bool is_empty = false;
+    const char *end = NULL;
+    for (unsigned i = 0; i < READS_A_TICK && !is_empty; i++) {
+        if (!conn_is_reading(c) || c->is_stalled)
+            return;
+        if (!conn_reserve_input(c)) {
+            stall(c);
+            conn_join_wait_list(c);
+            return;
+        }
+        size_t size = fill(c, &is_empty, &end);
+        if (c->state == CONN_DEAD)
+            return;
+        conn_account(c);
+        if (size > 0) {
+            c->stream.active_ms = worker_now_ms(c->worker);
+            /* Only input before the login can contain a password. */
+            bool is_secret = c->state < CONN_OPEN;
+            parse_input(c, c->worker->buffer, size);
+            if (is_secret)
+                explicit_bzero(c->worker->buffer, size);
+            if (!conn_check_preauth(c))
+                conn_send_close(c, CLOSE_REASON_NO_MEMORY);
+        }
+        if (c->is_blocked)
+            conn_update_output_bytes(c);
+        if (end != NULL) {
+            end_of_input(c, end);
+            return;
+        }
+        if (has_read_much(c->worker))
+            break;
+    }
+    if (!is_empty && conn_is_reading(c) && !c->is_stalled)
+        /* More input may be available. Read it after the other connections have been
+         * served. */
+        conn_mark_ready(c);
+    /* Check the thread's output budget now, because a protocol may allocate many times
+     * the size of its input. Tolerate a small excess, because eviction scans all
+     * connections. */
+    const struct thread_budget *budget = &c->worker->budget;
+    if (budget->pending_output_bytes - budget->pending_output_bytes / 8 >
+        budget->pending_output_max)
+        conn_evict(c->worker, budget->pending_output_max);
+}
+
+void
+conn_resume(struct conn *c)
+{
+    if (!conn_is_reading(c))
+        return;
+    if (c->is_stalled) {
+        if (!conn_is_drained(c))
+            return;
+        end_stall(c);
+        if (conn_is_reading(c) && c->rest.size > 0)
+            conn_parse_rest(c);
+    }
+    if (conn_is_reading(c) && !c->is_stalled)
+        conn_read(c);
+}
+
+void
+conn_discard(struct conn *c)
+{
+    for (unsigned i = 0; i < DISCARDS_A_TICK; i++) {
+        ssize_t got = recv(c->fd, c->worker->buffer, WORKER_BUFFER_BYTES, 0);
+        if (got > 0) {
+            c->worker->counts.received_bytes_total += (uint64_t)got;
+            continue;
+        }
+        if (got < 0 && (errno == EAGAIN || errno == EINTR))
+            return;
+        if (got < 0)
+            conn_drop(c, "reset by the client");
+        else if (c->state == CONN_LINGER)
+            conn_drop(c, "ended");
+        else
+            /* The client has closed its direction, but output is still pending. */
+            conn_want_read(c, false);
+        return;
+    }
+}

@@ -1,0 +1,80 @@
+/* Closes the connection of a consumer that has sent nothing for its timeout
+ * (stream.consumer_timeout_secs), so that other consumers get its messages.
+ *
+ * A timer checks the connection several times per timeout, so reading input costs
+ * nothing extra. Each check asks the kernel when the socket last received data. A
+ * heartbeat therefore counts even if this thread has not read it yet.
+ *
+ * The client is not blamed for two kinds of delay. While the node has paused reading
+ * for its own reasons, the client may be unable to send. If a check runs late, the
+ * node's process or machine was suspended, and may have been unable to receive. */
+#include "net/conn/conn_steps.h"
+
+#include "base/log.h"
+#include "base/minmax.h"
+#include "net/socket.h"
+
+/* If the node's process is suspended, only the lateness of the next check reveals that.
+ * Up to one interval between checks can therefore wrongly count as the client's
+ * silence. Clients send a heartbeat after a third of the timeout, so they stay within
+ * the timeout even then. */
+#define CHECKS_PER_TIMEOUT 4
+
+static uint64_t
+timeout_ms(const struct conn *c)
+{
+    return UINT64_C(1000) * c->stream.consumer_timeout_secs;
+}
+
+static void
+schedule_check(struct conn *c, uint64_t now_ms)
+{
+    c->silence_check_ms = min_u64(c->silent_since_ms + timeout_ms(c),
+                                  now_ms + timeout_ms(c) / CHECKS_PER_TIMEOUT);
+}
+
+void
+conn_watch_silence(struct conn *c)
+{
+    c->silent_since_ms = worker_now_ms(c->worker);
+    schedule_check(c, c->silent_since_ms);
+    conn_set_deadline(c);
+}
+
+/* Returns true if the node has stopped reading from the connection for its own reasons.
+ * A pause does not count if the client has caused it by not reading its output. */
+static bool
+is_paused_by_node(const struct conn *c)
+{
+    return c->stream.is_input_closed || (c->is_stalled && !c->is_blocked);
+}
+
+/* Drops the connection of a consumer that has timed out. No close frame is sent,
+ * because the client is probably not reading, and its messages would stay in flight
+ * until the output was flushed. */
+static void
+time_out(struct conn *c)
+{
+    log_limited(LOG_WARN, "consumer.timed_out",
+                "conn=%llu address=%s queue=%s timeout_secs=%u",
+                (unsigned long long)c->stream.number, c->stream.peer_address,
+                log_quote(c->queue == NULL ? "" : c->queue->name),
+                (unsigned)c->stream.consumer_timeout_secs);
+    LIST_FOREACH (node, &c->logins)
+        CONTAINER_OF(node, struct login, in_conn)->account.is_timed_out = true;
+    conn_drop(c, "silent for consumer-timeout-secs");
+}
+
+void
+conn_check_silence(struct conn *c)
+{
+    uint64_t now_ms = worker_now_ms(c->worker);
+    uint64_t late_ms = now_ms - c->silence_check_ms;
+    uint64_t received_ms =
+        is_paused_by_node(c) ? now_ms : socket_last_received_ms(c->fd);
+    c->silent_since_ms = max_u64(c->silent_since_ms + late_ms, received_ms);
+    if (now_ms >= c->silent_since_ms + timeout_ms(c))
+        time_out(c);
+    else
+        schedule_check(c, now_ms);
+}

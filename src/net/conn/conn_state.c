@@ -1,0 +1,520 @@
+/* The connection state machine, including deadlines and closing.
+ *
+ *    accept
+ *      ▼
+ *    SNIFF                    (a plaintext connection skips TLS)
+ *      ▼
+ *     TLS ──► PREAUTH ───► OPEN       (the client has logged in)
+ *      :         │           │
+ *      :         ▼           ▼   the protocol or the node closes the connection
+ *      :       FLUSH ◄───────┘
+ *      :         │ all output is written, then close_notify and FIN
+ *      :         ▼
+ *      :       LINGER  discards input until the end of stream or LINGER_MS, so that
+ *      :         │     the kernel sends no reset while the client is still reading
+ *      ▼         ▼
+ *    DEAD ◄──────┘     from any state: an error, a timeout or a slow consumer
+ *
+ * Invariants:
+ * - C1: The protocol is called only between the end of the TLS handshake and FLUSH. It
+ *   receives no input after stream.is_input_closed is set.
+ * - C2: If wants_read is false in PREAUTH or OPEN, the connection is stalled or its
+ *   input is closed. Code that ends a stall adds the connection to the ready list,
+ *   because poll does not report input that is buffered in OpenSSL or c->rest.
+ * - C3: A connection with unsent output is dirty, blocked with wants_write set, or
+ *   broken.
+ * - C4: The core receives exactly one RPC_CLOSED for each login, after its last
+ *   RPC_PROGRESS. Its counts are final, because nothing is passed to TLS afterwards.
+ * - C5: A DEAD connection has a closed socket, no event and no timer. It is only in the
+ *   dead list. */
+#include "net/conn/conn_steps.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "net/deliver.h"
+
+#include <assert.h>
+#include <openssl/err.h>
+#include <unistd.h>
+
+#define FLUSH_MS         10000 /* The time allowed for sending the remaining output. */
+/* If a client's credential is revoked, its connection may spend at most this long in
+ * CONN_FLUSH and CONN_LINGER together. */
+#define REVOKED_MS       500
+#define MS_A_SECOND      1000u
+/* A connection that paused reading at a limit resumes when its usage has fallen to that
+ * limit divided by this number. */
+#define DRAINED_FRACTION 2
+/* The limit on unread_bytes() while budget_has_much_output() is true. */
+#define UNREAD_MAX_BYTES (64u << 10)
+
+#define BIT(state) (1u << (state))
+static const unsigned allowed_from[CONN_STATE_COUNT] = {
+    [CONN_SNIFF] = 0,
+    [CONN_TLS] = BIT(CONN_SNIFF),
+    [CONN_PREAUTH] = BIT(CONN_SNIFF) | BIT(CONN_TLS),
+    [CONN_OPEN] = BIT(CONN_PREAUTH),
+    [CONN_FLUSH] = BIT(CONN_SNIFF) | BIT(CONN_PREAUTH) | BIT(CONN_OPEN),
+    [CONN_LINGER] = BIT(CONN_FLUSH),
+    [CONN_DEAD] = BIT(CONN_DEAD) - 1,
+};
+
+void
+conn_set_state(struct conn *c, enum conn_state state)
+{
+    assert((allowed_from[state] & BIT(c->state)) != 0);
+    c->state = state;
+    if (state != CONN_OPEN)
+        return;
+    conn_leave_admission(c);
+    if (c->ssl != NULL)
+        (void)SSL_clear_options(c->ssl, SSL_OP_CLEANSE_PLAINTEXT);
+    c->has_slot = c->queue != NULL;
+    if (c->has_slot)
+        atomic_fetch_add(&c->queue->connections, 1);
+}
+
+void
+conn_advance(struct conn *c, enum admission_phase phase)
+{
+    (void)admission_advance(c->pool, c->admission, phase);
+}
+
+void
+conn_leave_admission(struct conn *c)
+{
+    (void)!conn_charge_preauth(c, 0); /* Releasing memory cannot fail. */
+    admission_leave(c->pool, c->admission);
+    c->admission = NULL;
+}
+
+void
+conn_release_tenant_slot(struct conn *c)
+{
+    if (c->has_tenant_slot)
+        slots_release(&c->worker->shared->slots, c->tenant->number);
+    c->has_tenant_slot = false;
+}
+
+void
+conn_want_read(struct conn *c, bool wants)
+{
+    if (c->wants_read == wants)
+        return;
+    int result = wants ? event_add(&c->read_event, NULL) : event_del(&c->read_event);
+    c->wants_read = wants && result == 0;
+    if (result != 0)
+        conn_drop(c, "no memory to watch the socket");
+}
+
+void
+conn_want_write(struct conn *c, bool wants)
+{
+    if (c->wants_write == wants)
+        return;
+    int result = wants ? event_add(&c->write_event, NULL) : event_del(&c->write_event);
+    c->wants_write = wants && result == 0;
+    if (result != 0)
+        conn_drop(c, "no memory to watch the socket");
+}
+
+void
+conn_mark_ready(struct conn *c)
+{
+    if (c->state != CONN_DEAD && !list_is_linked(&c->in_ready))
+        list_push_back(&c->worker->ready, &c->in_ready);
+}
+
+void
+conn_mark_dirty(struct conn *c)
+{
+    if (c->state != CONN_DEAD && !list_is_linked(&c->in_dirty))
+        list_push_back(&c->worker->dirty, &c->in_dirty);
+}
+
+void
+conn_mark_drained(struct conn *c)
+{
+    if (c->state != CONN_DEAD && !list_is_linked(&c->in_drained))
+        list_push_back(&c->worker->drained, &c->in_drained);
+}
+
+static uint64_t
+earlier(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t
+login_deadline(const struct conn *c)
+{
+    const struct queue_cache *d = &c->worker->shared->queue_cache;
+    if (c->state >= CONN_OPEN)
+        return UINT64_MAX;
+    uint64_t secs = limit_load(c->queue == NULL ? &d->longest_login_secs
+                                                : &c->queue->login_timeout_secs);
+    uint64_t at = c->accepted_ms + secs * MS_A_SECOND;
+    /* A login that arrived in time gets its reply, even if verification is slow. */
+    uint64_t reply = c->login_ms + LIMIT_LOGIN_REPLY_MS;
+    return c->login_ms != 0 && at < reply ? reply : at;
+}
+
+static bool
+is_half_full(const struct conn *c)
+{
+    return conn_pending_output_bytes(c) > conn_max_unsent_bytes(c) / 2;
+}
+
+static uint64_t
+message_deadline(const struct conn *c)
+{
+    if (c->stream.partial.since_ms == 0 || c->is_stalled)
+        return UINT64_MAX;
+    uint64_t secs = c->queue == NULL ? CONN_NO_QUEUE_SECS
+                                     : limit_load(&c->queue->message_timeout_secs);
+    return c->stream.partial.since_ms + secs * MS_A_SECOND;
+}
+
+/* Returns the size of the encoded and the expected replies. It excludes deliveries, which must not
+ * hold up a consumer's acks. The replies before the last delivery are few, because no delivery is
+ * encoded for a congested connection. */
+static size_t
+unread_bytes(const struct conn *c)
+{
+    return output_bytes_after_deliveries(&c->stream.out) + c->stream.expected_bytes;
+}
+
+static bool
+is_behind(const struct conn *c)
+{
+    return unread_bytes(c) > UNREAD_MAX_BYTES / DRAINED_FRACTION;
+}
+
+static uint64_t
+stuck_deadline(const struct conn *c)
+{
+    if (c->is_broken)
+        return c->ends_ms;
+    if (c->is_blocked && is_half_full(c))
+        return c->last_write_ms + LIMIT_STUCK_WRITE_MS;
+    /* Neither side reads, and each may be waiting for the other. */
+    if (c->is_blocked && c->is_stalled && is_behind(c))
+        return max_u64(c->last_write_ms, c->stalled_ms) + LIMIT_STUCK_WRITE_MS;
+    return UINT64_MAX;
+}
+
+static uint64_t
+probe_deadline(const struct conn *c)
+{
+    return c->probed_ms != 0 ? c->probed_ms + LIMIT_PROBE_MS : UINT64_MAX;
+}
+
+static uint64_t
+silence_deadline(const struct conn *c)
+{
+    return c->silence_check_ms != 0 ? c->silence_check_ms : UINT64_MAX;
+}
+
+static uint64_t
+throttle_deadline(const struct conn *c)
+{
+    return c->throttled_until_ms != 0 ? c->throttled_until_ms : UINT64_MAX;
+}
+
+static uint64_t
+next_deadline(const struct conn *c)
+{
+    if (c->state == CONN_FLUSH || c->state == CONN_LINGER)
+        return c->ends_ms;
+    uint64_t at = earlier(message_deadline(c), login_deadline(c));
+    at = earlier(at, earlier(probe_deadline(c), silence_deadline(c)));
+    at = earlier(at, throttle_deadline(c));
+    return earlier(at, earlier(stuck_deadline(c), c->stream.due_ms));
+}
+
+void
+conn_set_deadline(struct conn *c)
+{
+    uint64_t at = next_deadline(c);
+    if (!timer_is_set(&c->timer) || at < c->timer.node.at)
+        timers_set(&c->worker->timers, &c->timer, at);
+}
+
+enum conn_due
+conn_next_due(const struct conn *c, uint64_t now_ms)
+{
+    if (next_deadline(c) > now_ms)
+        return CONN_DUE_NOTHING;
+    if (c->state == CONN_FLUSH || c->state == CONN_LINGER)
+        return CONN_DUE_CLOSE;
+    if (login_deadline(c) <= now_ms)
+        return CONN_DUE_LOGIN;
+    if (message_deadline(c) <= now_ms)
+        return CONN_DUE_MESSAGE;
+    if (probe_deadline(c) <= now_ms)
+        return CONN_DUE_PROBE;
+    if (silence_deadline(c) <= now_ms)
+        return CONN_DUE_SILENCE;
+    if (throttle_deadline(c) <= now_ms)
+        return CONN_DUE_THROTTLE;
+    return stuck_deadline(c) <= now_ms ? CONN_DUE_STUCK : CONN_DUE_PROTOCOL;
+}
+
+void
+conn_account_pending(struct conn *c)
+{
+    c->worker->budget.pending_bytes += c->stream.pending_bytes - c->budgeted_bytes;
+    c->tenant->pending_bytes += c->stream.pending_bytes - c->budgeted_bytes;
+    c->budgeted_bytes = c->stream.pending_bytes;
+}
+
+void
+conn_release_input(struct conn *c)
+{
+    if (c->reserved_bytes == 0)
+        return;
+    c->worker->budget.pending_bytes -= c->reserved_bytes;
+    c->tenant->pending_bytes -= c->reserved_bytes;
+    c->reserved_bytes = 0;
+    list_remove(&c->in_long);
+}
+
+void
+conn_leave_wait_list(struct conn *c)
+{
+    struct thread_budget *s = &c->worker->budget;
+    if (!list_is_linked(&c->in_wait_list))
+        return;
+    waiters_remove(&c->tenant->input_waiters, &c->in_wait_list);
+    if (s->smallest_waiter == c->tenant && !budget_is_waiting(c->tenant))
+        s->smallest_waiter = NULL;
+}
+
+static bool
+is_within_budget(const struct conn *c)
+{
+    return c->stream.pending_bytes == 0 ||
+           budget_is_free(&c->worker->budget, c->tenant);
+}
+
+bool
+conn_charge_preauth(struct conn *c, size_t size)
+{
+    uint8_t source[LOGIN_SOURCE_BYTES];
+    if (c->admission == NULL || (size <= PREAUTH_FREE_BYTES && c->preauth_bytes == 0))
+        return true;
+    admission_copy_key(c->admission, source);
+    return preauth_charge(&c->worker->shared->preauth, source, size, &c->preauth_bytes);
+}
+
+/* Returns the pending output plus the expected size of the pending replies. */
+static size_t
+coming_bytes(const struct conn *c)
+{
+    return conn_pending_output_bytes(c) + c->stream.expected_bytes;
+}
+
+/* Returns this connection's limit on pending request bytes. Unless the connection is
+ * throttled, the limit is at least 1, so that every client makes progress when the budget is
+ * exhausted. */
+static size_t
+pending_end(const struct conn *c)
+{
+    if (c->throttled_until_ms != 0)
+        return 0;
+    const struct thread_budget *budget = &c->worker->budget;
+    uint64_t others = budget_request_load(budget, c->tenant) - c->stream.pending_bytes;
+    if (budget_must_yield(budget, c->tenant) || others > budget->pending_request_max)
+        return 1;
+    uint64_t left = budget->pending_request_max - others + 1;
+    return left < c->window_bytes ? left : c->window_bytes;
+}
+
+bool
+conn_is_over_limit(struct conn *c)
+{
+    size_t max = conn_max_unsent_bytes(c) / 2 + 1;
+    size_t grown = conn_unsent_bytes(c) - conn_charged_bytes(c);
+    size_t waiting = c->backlog.output_bytes;
+    c->stream.expected_bytes_max = waiting < max ? max - waiting + grown : 0;
+    if (budget_has_much_output(&c->worker->budget, c->tenant)) {
+        size_t exempt =
+            conn_unsent_bytes(c) - output_bytes_after_deliveries(&c->stream.out);
+        c->stream.expected_bytes_max =
+            min_u64(c->stream.expected_bytes_max, UNREAD_MAX_BYTES + exempt);
+    }
+    c->stream.pending_bytes_max = pending_end(c);
+    return !stream_may_request(&c->stream);
+}
+
+bool
+conn_is_drained(const struct conn *c)
+{
+    return !c->stream.is_busy && c->stream.large_reply_bytes == 0 &&
+           c->stream.pending_requests <= LIMIT_PENDING_REQUESTS / DRAINED_FRACTION &&
+           c->throttled_until_ms == 0 &&
+           c->stream.pending_bytes <= c->window_bytes / DRAINED_FRACTION &&
+           coming_bytes(c) <= conn_max_unsent_bytes(c) / 2 / DRAINED_FRACTION &&
+           is_within_budget(c) &&
+           !(budget_has_much_output(&c->worker->budget, c->tenant) && is_behind(c));
+}
+
+void
+conn_count_bytes(struct conn *c, uint64_t read, uint64_t written)
+{
+    c->socket_read += read;
+    c->socket_written += written;
+    c->worker->counts.received_bytes_total += read;
+    c->worker->counts.sent_bytes_total += written;
+    if (c->queue == NULL)
+        return;
+    atomic_fetch_add_explicit(&c->queue->received_bytes, read, memory_order_relaxed);
+    atomic_fetch_add_explicit(&c->queue->sent_bytes, written, memory_order_relaxed);
+}
+
+void
+conn_account(struct conn *c)
+{
+    if (c->ssl != NULL)
+        conn_count_bytes(c, BIO_number_read(SSL_get_rbio(c->ssl)) - c->socket_read,
+                         BIO_number_written(SSL_get_wbio(c->ssl)) - c->socket_written);
+}
+
+void
+conn_report_closed(struct conn *c)
+{
+    if (c->has_slot)
+        atomic_fetch_sub(&c->queue->connections, 1);
+    c->has_slot = false;
+    while (!list_is_empty(&c->logins) && output_count_next(&c->stream.out) != NULL)
+        ; /* Count the deliveries that were sent just before a write failed. */
+    struct list_node *node;
+    while ((node = list_pop_front(&c->logins)) != NULL)
+        worker_send(c->worker, &CONTAINER_OF(node, struct login, in_conn)->account.rpc);
+    if (!c->stream.has_sent_transaction)
+        return;
+    /* Tell the gateway that the connection has ended, so that the gateway takes over
+     * the memory accounting for the connection's pending transactions. */
+    struct signal *closed = mem_calloc(1, sizeof *closed);
+    closed->rpc = (struct rpc_msg){.conn = c->stream.number, .kind = RPC_CLOSED};
+    worker_send(c->worker, &closed->rpc);
+    c->stream.has_sent_transaction = false;
+}
+
+static void
+count_close(struct conn *c, enum ending ending)
+{
+    if (!c->is_counted)
+        c->worker->counts.closes_total[ending - 1]++;
+    c->is_counted = true;
+}
+
+/* Discards the backlog, which holds the RPC messages that are not encoded yet. They are
+ * not sent before the close, because a client that is not reading would receive neither
+ * them nor the close message that follows them. */
+static void
+forget_backlog(struct conn *c)
+{
+    for (struct mail *mail = c->backlog.rpcs.first, *next; mail != NULL; mail = next) {
+        next = mail->next;
+        deliver_discard(c->worker, CONTAINER_OF(mail, struct rpc_msg, mail));
+    }
+    c->backlog.rpcs = (struct mail_list){NULL, NULL};
+    c->backlog.output_bytes = c->backlog.memory_bytes = 0;
+}
+
+/* Releases all memory accounting for the connection's input. */
+static void
+forget_input(struct conn *c)
+{
+    conn_release_input(c);
+    conn_end_reservation(c);
+    conn_leave_wait_list(c);
+    c->stream.pending_bytes = 0;
+    conn_account_pending(c);
+    (void)!conn_charge_preauth(c, 0); /* Releasing memory cannot fail. */
+}
+
+static void
+close_protocol(struct conn *c)
+{
+    if (c->stream.state != NULL)
+        c->listener->protocol->close(&c->stream);
+    c->stream.state = NULL;
+}
+
+void
+conn_finish(struct conn *c, enum ending ending)
+{
+    assert(c->state < CONN_FLUSH);
+    if (ending == ENDING_NO_MEMORY) {
+        log_limited(LOG_ERROR, "client.memory", "conn=%llu reason=%s",
+                    (unsigned long long)c->stream.number,
+                    "\"no memory for a request, closing\"");
+        ending = ENDING_SILENT;
+    }
+    if (c->stream.close_detail != NULL)
+        log_limited(LOG_INFO, "client.rejected", "conn=%llu protocol=%s reason=%s",
+                    (unsigned long long)c->stream.number, log_quote(c->listener->name),
+                    log_quote(c->stream.close_detail));
+    close_protocol(c);
+    forget_backlog(c);
+    forget_input(c);
+    count_close(c, ending);
+    conn_set_state(c, CONN_FLUSH);
+    c->ends_ms =
+        worker_now_ms(c->worker) + (c->stream.is_revoked ? REVOKED_MS : FLUSH_MS);
+    bytes_fini(&c->rest);
+    conn_mark_dirty(c);
+    conn_want_read(c, true); /* Input is read and discarded. */
+    if (c->state != CONN_DEAD)
+        timers_set(&c->worker->timers, &c->timer, c->ends_ms);
+}
+
+static void
+leave_lists(struct conn *c)
+{
+    struct worker *w = c->worker;
+    if (list_is_linked(&c->in_ready))
+        list_remove(&c->in_ready);
+    if (list_is_linked(&c->in_dirty))
+        list_remove(&c->in_dirty);
+    if (list_is_linked(&c->in_drained))
+        list_remove(&c->in_drained);
+    if (list_is_linked(&c->in_copies))
+        list_remove(&c->in_copies);
+    list_remove(&c->in_conns);
+    map_remove(&w->by_number, &c->in_map);
+    list_push_back(&w->dead, &c->in_conns);
+    timers_clear(&w->timers, &c->timer);
+}
+
+void
+conn_drop(struct conn *c, const char *cause)
+{
+    if (c->state == CONN_DEAD)
+        return;
+    struct worker *w = c->worker;
+    log_event(LOG_DEBUG, "client.closed", "conn=%llu state=%d cause=%s",
+              (unsigned long long)c->stream.number, (int)c->state, log_quote(cause));
+    count_close(c, ENDING_SILENT);
+    conn_set_state(c, CONN_DEAD);
+    close_protocol(c);
+    conn_account(c);
+    conn_report_closed(c);
+    (void)event_del(&c->read_event);
+    (void)event_del(&c->write_event);
+    c->wants_read = c->wants_write = false;
+    leave_lists(c);
+    forget_input(c);
+    conn_leave_admission(c);
+    conn_release_tenant_slot(c);
+    admission_close(c->pool, c->fd);
+    c->fd = -1;
+    w->counts.open_clients--;
+    forget_backlog(c);
+    w->budget.pending_output_bytes -= c->output_bytes;
+    c->tenant->output_bytes -= c->output_bytes;
+    c->output_bytes = 0;
+}

@@ -1,0 +1,820 @@
+/* Implements the index with which a queue delivers its messages by message key
+ * (queue/message/keys.h). A map leads from each key to its sub-queues, which are sorted sets of
+ * that key's messages. A tree orders the sub-queues that are eligible for delivery.
+ *
+ * If key-mode is `ordered`, a key has one sub-queue with all its waiting and in-flight
+ * messages, sorted by order number. The sub-queue is eligible if its first message is
+ * waiting. In the other modes, a key has one sub-queue per priority, which contains
+ * only waiting messages.
+ *
+ * Each sub-queue caches the values by which the tree sorts it. A search of the tree
+ * therefore accesses no messages, and a sub-queue is reinserted only if those values
+ * change.
+ *
+ * A sub-queue may also have to wait for paged-out messages (the dispatch rule in
+ * queue/backlog/backlog.h). The search for a ready message takes such a sub-queue out of the tree when
+ * it first meets it, so that later searches do not visit it again. Paging therefore adds no work
+ * to the other updates of the index. */
+#include "queue/message/keys.h"
+
+#include "base/mem.h"
+#include "queue/backlog/backlog.h"
+#include "queue/message/waiting.h"
+#include "queue/work_steps.h"
+
+#include <assert.h>
+#include <string.h>
+
+/* The number of messages that one call of index_earlier() examines. */
+#define EARLIER_STEP_MESSAGES 256
+
+struct keys {
+    enum key_mode mode;
+    struct map by_name;
+    /* The sub-queues whose first message may be delivered once it is ready, ordered by
+     * their sort_key. */
+    struct tree eligible;
+    /* If key-mode is `ordered`, the sub-queues in the state SUBQUEUE_PARKED, sorted by
+     * the order number of their first message. */
+    struct tree parked;
+    /* The sub-queues in the state SUBQUEUE_HELD, sorted by held_by. */
+    struct tree held;
+    uint64_t members;
+    struct uuid
+        examined; /* The id of the last message that index_earlier() has examined. */
+    bool is_interrupted; /* See keys_search_is_interrupted(). */
+};
+
+struct sort_key {
+    /* The first sort criterion. It combines the message key's in-flight count (`fair`
+     * mode only) and the priority. */
+    uint64_t rank;
+    /* ready_ms, order and id are copied from the sub-queue's first message. */
+    uint64_t ready_ms;
+    uint64_t order;
+    struct uuid id;
+};
+
+enum subqueue_state {
+    /* The message key has too many messages in flight. The sub-queue is in no tree. */
+    SUBQUEUE_BLOCKED,
+    SUBQUEUE_ELIGIBLE, /* The sub-queue is in the `eligible` tree. */
+    /* An earlier message is paged out in a segment that may contain any message keys.
+     * The sub-queue is in the `parked` tree. */
+    SUBQUEUE_PARKED,
+    /* An earlier message is paged out in a segment that contains only this message key.
+     * The sub-queue is in no tree. */
+    SUBQUEUE_PAGED,
+    /* An earlier message is in a delay segment. The sub-queue is in the `held` tree until
+     * that message is paged in, which changes the sort key, or the segment is removed. */
+    SUBQUEUE_HELD,
+};
+
+struct subqueue {
+    struct subqueue *next; /* The next sub-queue of the same key. */
+    enum subqueue_state state;
+    struct tree_node in_eligible; /* The node in the tree for that state. */
+    uint64_t held_by;             /* The id of the delay segment in SUBQUEUE_HELD. */
+    /* The values that determine the sub-queue's position in those trees. Valid unless the state
+     * is SUBQUEUE_BLOCKED. */
+    struct sort_key sort_key;
+    struct tree members; /* The sub-queue's messages. There is always at least one. */
+};
+
+struct message_key_group {
+    struct map_node in_keys;
+    struct subqueue *subqueues;
+    uint64_t unacked;
+    /* True if this group is for a single message without a key. `name` is then the
+     * message's id. In `fair` mode, all such messages share one group with an empty name. */
+    bool is_own;
+    uint8_t size;
+    uint8_t name[];
+};
+
+struct member {
+    struct tree_node in_key;
+    struct message *message;
+};
+
+struct name {
+    bool is_own;
+    struct slice text;
+};
+
+/* --- Comparison functions --- */
+
+static struct message *
+message_of(const struct tree_node *node)
+{
+    return CONTAINER_OF(node, struct member, in_key)->message;
+}
+
+static int
+compare_u64(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
+static int
+compare_orders(const struct message *a, const struct message *b)
+{
+    int order = compare_u64(a->order, b->order);
+    return order != 0 ? order : uuid_compare(&a->id, &b->id);
+}
+
+static int
+compare_times(const struct message *a, const struct message *b)
+{
+    int order = compare_u64(a->ready_ms, b->ready_ms);
+    return order != 0 ? order : compare_orders(a, b);
+}
+
+static int
+compare_by_order(const struct tree_node *a, const struct tree_node *b)
+{
+    return compare_orders(message_of(a), message_of(b));
+}
+
+static int
+compare_by_time(const struct tree_node *a, const struct tree_node *b)
+{
+    return compare_times(message_of(a), message_of(b));
+}
+
+static int
+find_by_order(const void *m, const struct tree_node *node)
+{
+    return compare_orders(m, message_of(node));
+}
+
+static int
+find_by_time(const void *m, const struct tree_node *node)
+{
+    return compare_times(m, message_of(node));
+}
+
+static struct subqueue *
+subqueue_of(const struct tree_node *in_eligible)
+{
+    return CONTAINER_OF(in_eligible, struct subqueue, in_eligible);
+}
+
+static struct message *
+first_of(const struct subqueue *subqueue)
+{
+    return message_of(tree_first(&subqueue->members));
+}
+
+static int
+compare_sort_keys(const struct sort_key *a, const struct sort_key *b)
+{
+    if (a->rank != b->rank)
+        return compare_u64(a->rank, b->rank);
+    if (a->ready_ms != b->ready_ms)
+        return compare_u64(a->ready_ms, b->ready_ms);
+    return a->order != b->order ? compare_u64(a->order, b->order)
+                                : uuid_compare(&a->id, &b->id);
+}
+
+static int
+compare_subqueues(const struct tree_node *a, const struct tree_node *b)
+{
+    return compare_sort_keys(&subqueue_of(a)->sort_key, &subqueue_of(b)->sort_key);
+}
+
+static int
+compare_parked(const struct tree_node *x, const struct tree_node *y)
+{
+    const struct sort_key *a = &subqueue_of(x)->sort_key;
+    const struct sort_key *b = &subqueue_of(y)->sort_key;
+    return a->order != b->order ? compare_u64(a->order, b->order)
+                                : uuid_compare(&a->id, &b->id);
+}
+
+static int
+compare_with_segment(const void *segment, const struct tree_node *node)
+{
+    return compare_u64(*(const uint64_t *)segment, subqueue_of(node)->held_by);
+}
+
+static int
+compare_held(const struct tree_node *a, const struct tree_node *b)
+{
+    int order = compare_with_segment(&subqueue_of(a)->held_by, b);
+    return order != 0 ? order : compare_parked(a, b);
+}
+
+static int
+compare_with_rank(const void *rank, const struct tree_node *node)
+{
+    return compare_u64(*(const uint64_t *)rank, subqueue_of(node)->sort_key.rank);
+}
+
+/* --- Keys --- */
+
+static struct name
+name_of(const struct message *m)
+{
+    struct slice key = message_key(m);
+    if (key.size > 0)
+        return (struct name){false, key};
+    bool is_shared = m->queue->settings[SETTING_KEY_MODE] == KEY_MODE_FAIR;
+    return (struct name){true, slice_of(m->id.b, is_shared ? 0 : UUID_SIZE)};
+}
+
+static bool
+has_name(const void *wanted, const struct map_node *node)
+{
+    const struct name *name = wanted;
+    const struct message_key_group *key =
+        CONTAINER_OF(node, struct message_key_group, in_keys);
+    return key->is_own == name->is_own && key->size == name->text.size &&
+           memcmp(key->name, name->text.data, key->size) == 0;
+}
+
+static struct message_key_group *
+find_key(const struct keys *keys, struct name name)
+{
+    uint64_t hash = map_hash(name.text.data, name.text.size);
+    struct map_node *node = map_find(&keys->by_name, hash, &name, has_name);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct message_key_group, in_keys);
+}
+
+static struct message_key_group *
+add_key(struct keys *keys, const struct message *m)
+{
+    struct name name = name_of(m);
+    struct message_key_group *key = mem_alloc(sizeof *key + name.text.size);
+    memset(key, 0, sizeof *key);
+    key->is_own = name.is_own;
+    key->size = (uint8_t)name.text.size;
+    memcpy(key->name, name.text.data, name.text.size);
+    map_insert(&keys->by_name, &key->in_keys, map_hash(key->name, key->size));
+    return key;
+}
+
+/* Returns the list pointer that refers to the sub-queue for m, or the final NULL
+ * pointer if that sub-queue does not exist. */
+static struct subqueue **
+find_subqueue(const struct keys *keys,
+              struct message_key_group *key,
+              const struct message *m)
+{
+    struct subqueue **at = &key->subqueues;
+    while (*at != NULL && keys->mode != KEY_MODE_ORDERED &&
+           first_of(*at)->fields.priority != m->fields.priority)
+        at = &(*at)->next;
+    return at;
+}
+
+static struct tree_node *
+find_member(const struct keys *keys,
+            const struct subqueue *subqueue,
+            const struct message *m)
+{
+    return tree_find(&subqueue->members, m,
+                     keys->mode == KEY_MODE_ORDERED ? find_by_order : find_by_time);
+}
+
+static void
+add_member(struct keys *keys, struct message_key_group *key, struct message *m)
+{
+    struct member *member = mem_calloc(1, sizeof *member);
+    struct subqueue **at = find_subqueue(keys, key, m);
+    if (*at == NULL) {
+        *at = mem_calloc(1, sizeof **at);
+        tree_init(&(*at)->members,
+                  keys->mode == KEY_MODE_ORDERED ? compare_by_order : compare_by_time);
+    }
+    member->message = m;
+    tree_insert(&(*at)->members, &member->in_key);
+    keys->members++;
+}
+
+/* Changes the state of a sub-queue and moves it to the tree for that state. */
+static void
+set_state(struct keys *keys, struct subqueue *subqueue, enum subqueue_state state)
+{
+    if (subqueue->state == SUBQUEUE_ELIGIBLE)
+        tree_remove(&keys->eligible, &subqueue->in_eligible);
+    else if (subqueue->state == SUBQUEUE_PARKED)
+        tree_remove(&keys->parked, &subqueue->in_eligible);
+    else if (subqueue->state == SUBQUEUE_HELD)
+        tree_remove(&keys->held, &subqueue->in_eligible);
+    subqueue->state = state;
+    if (state == SUBQUEUE_ELIGIBLE)
+        tree_insert(&keys->eligible, &subqueue->in_eligible);
+    else if (state == SUBQUEUE_PARKED)
+        tree_insert(&keys->parked, &subqueue->in_eligible);
+    else if (state == SUBQUEUE_HELD)
+        tree_insert(&keys->held, &subqueue->in_eligible);
+}
+
+static void
+remove_member(struct keys *keys, struct message_key_group *key, const struct message *m)
+{
+    struct subqueue **at = find_subqueue(keys, key, m);
+    struct subqueue *subqueue = *at;
+    assert(subqueue != NULL);
+    struct tree_node *node = find_member(keys, subqueue, m);
+    assert(node != NULL && message_of(node) == m);
+    tree_remove(&subqueue->members, node);
+    mem_free(CONTAINER_OF(node, struct member, in_key));
+    keys->members--;
+    if (subqueue->members.count > 0)
+        return;
+    set_state(keys, subqueue, SUBQUEUE_BLOCKED);
+    *at = subqueue->next;
+    mem_free(subqueue);
+}
+
+static bool
+has_capacity(const struct queue *q, const struct message_key_group *key)
+{
+    return q->keys->mode != KEY_MODE_LIMIT ||
+           key->unacked < q->settings[SETTING_KEY_LIMIT];
+}
+
+static bool
+is_eligible(const struct queue *q,
+            const struct message_key_group *key,
+            const struct subqueue *subqueue)
+{
+    return first_of(subqueue)->state == MESSAGE_WAITING && has_capacity(q, key);
+}
+
+static struct sort_key
+sort_key_of(const struct queue *q,
+            const struct message_key_group *key,
+            const struct subqueue *subqueue)
+{
+    const struct message *m = first_of(subqueue);
+    uint64_t unacked =
+        q->keys->mode == KEY_MODE_FAIR && !key->is_own ? key->unacked : 0;
+    return (struct sort_key){unacked * MESSAGE_PRIORITIES + m->fields.priority,
+                             m->ready_ms, m->order, m->id};
+}
+
+static bool
+is_indexed_correctly(const struct queue *q,
+                     const struct message_key_group *key,
+                     const struct subqueue *subqueue)
+{
+    if (!is_eligible(q, key, subqueue))
+        return subqueue->state == SUBQUEUE_BLOCKED;
+    struct sort_key sort_key = sort_key_of(q, key, subqueue);
+    return subqueue->state != SUBQUEUE_BLOCKED &&
+           compare_sort_keys(&sort_key, &subqueue->sort_key) == 0;
+}
+
+/* Reports that the first message of a sub-queue may have become deliverable. */
+static void
+report_first(const struct queue *q, const struct subqueue *subqueue)
+{
+    if (q->waiting_changes != NULL && subqueue->state != SUBQUEUE_BLOCKED)
+        waiting_report(q->waiting_changes, first_of(subqueue));
+}
+
+static void
+update_eligible(const struct queue *q, struct message_key_group *key)
+{
+    for (struct subqueue *subqueue = key->subqueues; subqueue != NULL;
+         subqueue = subqueue->next) {
+        if (is_indexed_correctly(q, key, subqueue))
+            continue;
+        set_state(q->keys, subqueue, SUBQUEUE_BLOCKED);
+        subqueue->sort_key = sort_key_of(q, key, subqueue);
+        if (is_eligible(q, key, subqueue))
+            set_state(q->keys, subqueue, SUBQUEUE_ELIGIBLE);
+        report_first(q, subqueue);
+    }
+}
+
+/* --- Index updates --- */
+
+static bool
+is_live(enum message_state state)
+{
+    return state != MESSAGE_NONE && state != MESSAGE_DEAD;
+}
+
+static bool
+is_member(const struct keys *keys, const struct message *m)
+{
+    return m->state == MESSAGE_WAITING || keys->mode == KEY_MODE_ORDERED;
+}
+
+static struct keys *
+keys_of(struct queue *q)
+{
+    enum key_mode mode = (enum key_mode)q->settings[SETTING_KEY_MODE];
+    if (q->keys == NULL) {
+        q->keys = mem_calloc(1, sizeof *q->keys);
+        map_init(&q->keys->by_name);
+        tree_init(&q->keys->eligible, compare_subqueues);
+        tree_init(&q->keys->parked, compare_parked);
+        tree_init(&q->keys->held, compare_held);
+    }
+    assert((q->keys->mode == mode || q->keys->by_name.count == 0) &&
+           "key-mode can change only while the queue is empty");
+    q->keys->mode = mode;
+    return q->keys;
+}
+
+void
+keys_enter(struct queue *q, struct message *m)
+{
+    if (!is_live(m->state))
+        return;
+    struct keys *keys = keys_of(q);
+    struct message_key_group *key =
+        m->key != NULL ? m->key : find_key(keys, name_of(m));
+    if (key == NULL)
+        key = add_key(keys, m);
+    m->key = key;
+    key->unacked += m->state != MESSAGE_WAITING;
+    if (is_member(keys, m))
+        add_member(keys, key, m);
+    update_eligible(q, key);
+}
+
+void
+keys_leave(struct queue *q, struct message *m, enum message_state to)
+{
+    if (!is_live(m->state))
+        return;
+    struct keys *keys = q->keys;
+    struct message_key_group *key = m->key;
+    assert(key != NULL);
+    key->unacked -= m->state != MESSAGE_WAITING;
+    if (is_member(keys, m))
+        remove_member(keys, key, m);
+    if (is_live(to))
+        return;
+    m->key = NULL;
+    update_eligible(q, key);
+    if (key->subqueues == NULL && key->unacked == 0) {
+        map_remove(&keys->by_name, &key->in_keys);
+        mem_free(key);
+    }
+}
+
+/* A change of key-limit affects only the message keys that have messages in flight, so
+ * only those keys are visited. */
+void
+keys_limit_changed(struct queue *q)
+{
+    if (q->settings[SETTING_KEY_MODE] != KEY_MODE_LIMIT)
+        return;
+    for (struct tree_node *n = tree_first(&q->leased); n != NULL; n = tree_next(n))
+        update_eligible(q, CONTAINER_OF(n, struct message, in_leased)->key);
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
+         n = tree_next(n)) {
+        const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
+        LIST_FOREACH (node, &x->unacked)
+            update_eligible(q, CONTAINER_OF(node, struct message, in_unacked)->key);
+    }
+}
+
+void
+keys_segment_changed(struct queue *q, struct slice key)
+{
+    /* After a snapshot is loaded, all messages with keys may be on disk. */
+    if (q->keys == NULL && key.size > 0)
+        (void)keys_of(q);
+    struct message_key_group *group =
+        q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
+    for (struct subqueue *subqueue = group == NULL ? NULL : group->subqueues;
+         subqueue != NULL; subqueue = subqueue->next) {
+        if (subqueue->state == SUBQUEUE_PAGED || subqueue->state == SUBQUEUE_HELD)
+            set_state(q->keys, subqueue, SUBQUEUE_ELIGIBLE);
+        report_first(q, subqueue);
+    }
+    /* In `fair` mode, any message of the key may have become selectable. */
+    if (group != NULL && q->keys->mode == KEY_MODE_FAIR && q->waiting_changes != NULL)
+        waiting_report_all(q->waiting_changes);
+}
+
+void
+keys_delay_segment_removed(struct queue *q, uint64_t segment)
+{
+    struct tree_node *node;
+    while (q->keys != NULL &&
+           (node = tree_find(&q->keys->held, &segment, compare_with_segment)) != NULL) {
+        set_state(q->keys, subqueue_of(node), SUBQUEUE_ELIGIBLE);
+        *q->work_steps += WORK_VISIT_STEPS;
+    }
+    /* A selective consumer may have skipped keys that keys_ready() has not visited. */
+    if (q->waiting_changes != NULL)
+        waiting_report_all(q->waiting_changes);
+}
+
+static void
+free_subqueue(struct subqueue *subqueue)
+{
+    struct tree_node *member;
+    while ((member = tree_first(&subqueue->members)) != NULL) {
+        tree_remove(&subqueue->members, member);
+        mem_free(CONTAINER_OF(member, struct member, in_key));
+    }
+    mem_free(subqueue);
+}
+
+void
+keys_free(struct keys *keys)
+{
+    struct map_node *node;
+    if (keys == NULL)
+        return;
+    while ((node = map_any(&keys->by_name)) != NULL) {
+        struct message_key_group *key =
+            CONTAINER_OF(node, struct message_key_group, in_keys);
+        while (key->subqueues != NULL) {
+            struct subqueue *subqueue = key->subqueues;
+            key->subqueues = subqueue->next;
+            free_subqueue(subqueue);
+        }
+        map_remove(&keys->by_name, node);
+        mem_free(key);
+    }
+    map_fini(&keys->by_name);
+    mem_free(keys);
+}
+
+/* --- Message selection --- */
+
+/* Returns true if m must wait for an earlier message in a segment that contains only
+ * m's message key. */
+static bool
+is_behind_key_segment(const struct queue *q, const struct message *m, uint64_t now_ms)
+{
+    return q->counts.paged > 0 && m->fields.key_size > 0 &&
+           backlog_precedes(backlog_first_due(q, message_key(m), now_ms), m);
+}
+
+/* Returns a delay segment with an earlier message of m's key, or NULL. */
+static const struct backlog_segment *
+delay_before(const struct queue *q, const struct message *m)
+{
+    return q->counts.paged == 0 ? NULL
+                                : backlog_delay_before(q, message_key(m), m->order);
+}
+
+static bool
+is_behind_own_key(const struct queue *q, const struct message *m, uint64_t now_ms)
+{
+    return is_behind_key_segment(q, m, now_ms) || delay_before(q, m) != NULL;
+}
+
+/* Among the shared segments, which may contain any message keys, returns the one that
+ * must be paged in first at now_ms. Returns NULL if none of them blocks a delivery. */
+static const struct backlog_segment *
+first_shared_segment(const struct queue *q, uint64_t now_ms)
+{
+    return q->counts.paged == 0 ? NULL
+                                : backlog_first_due(q, slice_of(NULL, 0), now_ms);
+}
+
+/* Moves a parked sub-queue back to the `eligible` tree if the segment `shared` no
+ * longer precedes its first message. Does so for all sub-queues if `shared` is NULL. */
+static void
+unpark(struct keys *keys, const struct backlog_segment *shared)
+{
+    while (keys->parked.count > 0) {
+        struct subqueue *subqueue = subqueue_of(tree_first(&keys->parked));
+        if (backlog_precedes(shared, first_of(subqueue)))
+            return;
+        set_state(keys, subqueue, SUBQUEUE_ELIGIBLE);
+    }
+}
+
+static int
+compare_with_id(const void *id, const struct tree_node *node)
+{
+    return uuid_compare(id, &CONTAINER_OF(node, struct message, in_ids)->id);
+}
+
+/* Indexes some of the messages that have been waiting since before the index existed. Returns true
+ * if all waiting messages are in the index. */
+static bool
+index_earlier(const struct queue *q)
+{
+    struct keys *keys = q->keys;
+    if (keys->members >= q->waiting.count)
+        return true;
+    struct tree_node *n =
+        tree_lower(&q->messages, &keys->examined, false, compare_with_id);
+    for (unsigned i = 0; n != NULL && i < EARLIER_STEP_MESSAGES;
+         i++, n = tree_next(n)) {
+        struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        if (m->key == NULL && m->state == MESSAGE_WAITING)
+            keys_enter(m->queue, m);
+        keys->examined = m->id;
+        *q->work_steps += WORK_VISIT_STEPS;
+    }
+    return keys->members >= q->waiting.count;
+}
+
+/* The eligible sub-queues are sorted by rank and then by ready time, so only the first
+ * sub-queue of each rank has to be checked. A rank is a priority, or in `fair` mode a
+ * combination of a priority and the key's number of in-flight messages.
+ *
+ * If a shared segment precedes a sub-queue, it also precedes the rest of that rank. The
+ * exception is `ordered` mode, in which segments are compared by order number alone. */
+struct message *
+keys_ready(const struct queue *q, uint64_t now_ms)
+{
+    if (q->keys == NULL)
+        return NULL;
+    const struct tree *eligible = &q->keys->eligible;
+    const struct backlog_segment *shared = first_shared_segment(q, now_ms);
+    unpark(q->keys, shared);
+    q->keys->is_interrupted = false;
+    if (!index_earlier(q)) {
+        /* Deliver in the order of arrival until the index is complete. */
+        struct message *m = waiting_due(q, NULL, now_ms);
+        if (m != NULL && !backlog_precedes(shared, m) &&
+            !is_behind_own_key(q, m, now_ms))
+            return m;
+    }
+    const struct tree_node *node = tree_first(eligible);
+    while (node != NULL) {
+        struct subqueue *subqueue = subqueue_of(node);
+        struct message *m = first_of(subqueue);
+        bool is_behind_shared = shared != NULL && backlog_precedes(shared, m);
+        if (m->ready_ms > now_ms || (is_behind_shared && !keys_keep_order(q))) {
+            node =
+                tree_lower(eligible, &subqueue->sort_key.rank, true, compare_with_rank);
+            continue;
+        }
+        enum subqueue_state state = is_behind_shared ? SUBQUEUE_PARKED : SUBQUEUE_PAGED;
+        if (!is_behind_shared && !is_behind_key_segment(q, m, now_ms)) {
+            const struct backlog_segment *delay = delay_before(q, m);
+            if (delay == NULL)
+                return m;
+            subqueue->held_by = delay->id;
+            state = SUBQUEUE_HELD;
+        }
+        node = tree_next(node);
+        set_state(q->keys, subqueue, state);
+        *q->work_steps += WORK_VISIT_STEPS;
+        if (state == SUBQUEUE_HELD && *q->work_steps >= WORK_TURN_STEPS) {
+            q->keys->is_interrupted = true;
+            break;
+        }
+    }
+    return NULL;
+}
+
+bool
+keys_search_is_interrupted(const struct queue *q)
+{
+    return q->keys != NULL && q->keys->is_interrupted && q->keys->eligible.count > 0;
+}
+
+struct message *
+keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms)
+{
+    if (q->keys->mode != KEY_MODE_ORDERED)
+        return NULL;
+    const struct tree_node *next =
+        tree_next(find_member(q->keys, m->key->subqueues, m));
+    struct message *beside = next == NULL ? NULL : message_of(next);
+    if (beside == NULL || beside->state != MESSAGE_WAITING || beside->ready_ms > now_ms)
+        return NULL;
+    bool is_behind_shared = backlog_precedes(first_shared_segment(q, now_ms), beside);
+    return is_behind_shared || is_behind_own_key(q, beside, now_ms) ? NULL : beside;
+}
+
+bool
+keys_is_next(const struct message *m, uint64_t now_ms)
+{
+    const struct keys *keys = m->queue->keys;
+    const struct subqueue *subqueue = *find_subqueue(keys, m->key, m);
+    return subqueue->state != SUBQUEUE_BLOCKED &&
+           (first_of(subqueue) == m || keys->mode == KEY_MODE_FAIR) &&
+           !is_behind_own_key(m->queue, m, now_ms);
+}
+
+struct message *
+keys_previous(const struct message *m)
+{
+    const struct tree_node *node =
+        tree_prev(find_member(m->queue->keys, m->key->subqueues, m));
+    return node == NULL ? NULL : message_of(node);
+}
+
+/* The in-flight messages of an ordered message key were delivered in one receive reply,
+ * so they are among the key's first messages. The search ends when it has seen all of
+ * them. */
+struct message *
+keys_next_in_flight(const struct message *m)
+{
+    const struct tree_node *node = tree_first(&m->key->subqueues->members);
+    for (uint64_t left = m->key->unacked; left > 0; node = tree_next(node)) {
+        struct message *other = message_of(node);
+        if (other->state == MESSAGE_WAITING)
+            continue;
+        if (compare_orders(other, m) > 0)
+            return other;
+        left--;
+    }
+    return NULL;
+}
+
+bool
+keys_have_capacity(const struct message *m)
+{
+    return has_capacity(m->queue, m->key);
+}
+
+/* --- Inspection for the pager --- */
+
+bool
+keys_is_resident(const struct queue *q, struct slice key)
+{
+    return q->keys != NULL && find_key(q->keys, (struct name){false, key}) != NULL;
+}
+
+bool
+keys_is_blocked(const struct queue *q,
+                struct slice key,
+                uint64_t order,
+                uint64_t now_ms)
+{
+    const struct message_key_group *group =
+        q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
+    if (!keys_keep_order(q))
+        return group != NULL && !has_capacity(q, group);
+    const struct message *first = group == NULL ? NULL : first_of(group->subqueues);
+    if (first != NULL && first->order < order &&
+        (first->state != MESSAGE_WAITING || first->ready_ms > now_ms))
+        return true;
+    return backlog_delay_before(q, key, order) != NULL;
+}
+
+const struct tree *
+keys_members(const struct queue *q, struct slice key, uint8_t priority)
+{
+    struct message_key_group *group =
+        q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
+    const struct message wanted = {.fields.priority = priority};
+    const struct subqueue *subqueue =
+        group == NULL ? NULL : *find_subqueue(q->keys, group, &wanted);
+    return subqueue == NULL ? NULL : &subqueue->members;
+}
+
+struct message *
+keys_member_message(const struct tree_node *node)
+{
+    return message_of(node);
+}
+
+/* --- Check --- */
+
+static const char *
+check_message(const struct queue *q, const struct message *m)
+{
+    struct message_key_group *key = find_key(q->keys, name_of(m));
+    if (key == NULL || key != m->key)
+        return "a message's key is missing from the key index";
+    const struct subqueue *subqueue = *find_subqueue(q->keys, key, m);
+    const struct tree_node *node =
+        subqueue == NULL ? NULL : find_member(q->keys, subqueue, m);
+    if ((node != NULL && message_of(node) == m) != is_member(q->keys, m))
+        return "a message's membership in its key's sub-queue is wrong";
+    if (node != NULL && node == tree_first(&subqueue->members) &&
+        !tree_check(&subqueue->members))
+        return "the messages of a key are out of order";
+    if (subqueue != NULL && !is_indexed_correctly(q, key, subqueue))
+        return "a sub-queue has the wrong position in the key index";
+    return NULL;
+}
+
+const char *
+keys_check(const struct queue *q)
+{
+    const char *fault = NULL;
+    uint64_t members = 0;
+    if (!keys_are_active(q) || q->messages.count == 0)
+        return q->keys == NULL || q->keys->by_name.count == 0
+                   ? NULL
+                   : "the key index should be empty";
+    if (q->keys == NULL || q->keys->mode != q->settings[SETTING_KEY_MODE])
+        return "the key index does not match key-mode";
+    if (!tree_check(&q->keys->eligible) || !tree_check(&q->keys->parked) ||
+        !tree_check(&q->keys->held))
+        return "the tree of eligible sub-queues is corrupt";
+    struct tree_node *n = tree_first(&q->messages);
+    for (; n != NULL && fault == NULL; n = tree_next(n)) {
+        const struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        if (m->key == NULL && m->fields.key_size == 0 && q->keys->mode == KEY_MODE_FAIR)
+            continue; /* See index_earlier(). */
+        members += is_member(q->keys, m);
+        fault = check_message(q, m);
+    }
+    if (fault == NULL && members != q->keys->members)
+        fault = "the key index and the queue have different message counts";
+    return fault;
+}

@@ -1,0 +1,40 @@
+/* Defines the counters of a queue's ledger (queue/message/ledger.h). This header contains only plain
+ * data. */
+#ifndef HF_QUEUE_LEDGER_FIELDS_H
+#define HF_QUEUE_LEDGER_FIELDS_H
+
+#include <stdint.h>
+
+/* The reasons for which a message leaves a queue. Records and snapshots store these numbers. */
+enum removal_reason {
+    REMOVED_DELETED, /* An operator deleted or purged the message. */
+    REMOVED_EXPIRED, /* Its retention period or time to live ended. */
+    /* It expired before the queue delivered it. Callers and records say REMOVED_EXPIRED, and the
+     * ledger makes the distinction. */
+    REMOVED_EXPIRED_UNDELIVERED,
+    /* It failed, and on-reject, on-exhausted or durability 0 ruled out a dead letter. */
+    REMOVED_DISCARDED,
+    REMOVED_MERGED, /* Another copy of the same message took its place. */
+    REMOVED_LOST,   /* No node had an intact copy. */
+    /* With the reasons above, the message was neither processed nor passed on. */
+    REMOVED_ACKED,
+    REMOVED_MOVED, /* It entered another queue. */
+    REMOVAL_REASONS
+};
+
+/* The number of reasons other than acks and moves, which come first. */
+#define REMOVAL_UNPROCESSED_REASONS REMOVED_ACKED
+
+struct ledger {
+    uint64_t entered;
+    uint64_t removed[REMOVAL_REASONS];
+};
+
+/* The fields of LEDGER_ADD, which counts messages that entered and left without log records. */
+struct record_ledger {
+    uint64_t removed[REMOVAL_REASONS];
+    /* 1 if the counts precede an import, so that they cause no notification. */
+    uint8_t is_imported;
+};
+
+#endif

@@ -1,0 +1,220 @@
+/* Defines the immutable metadata that a message has in addition to its id.
+ *
+ * Publish requests, records, snapshots, struct message and admin replies all copy
+ * struct message_fields as a unit. A new field therefore needs only three changes, all
+ * in this file: the struct, its default and LATE_FIELDS. Mutable fields, such as the
+ * state, order and delivery count, are in struct message_position (queue/index.h). */
+#ifndef HF_QUEUE_MESSAGE_FIELDS_H
+#define HF_QUEUE_MESSAGE_FIELDS_H
+
+#include "base/limits.h"
+#include "base/uuid.h"
+#include "encoding/kinds.h"
+#include "queue/tenant/account.h"
+
+#include <stdbool.h>
+
+#define MESSAGE_PRIORITIES 16
+
+/* The form in which a subscription delivers the messages of its topic (queue/topic/subscription.h). */
+enum delivery_form {
+    /* The message as it was published, with its id, sequence number and labels. A message
+     * that does not come from a topic also has this form. */
+    FORM_NATIVE,
+    FORM_RAW, /* The body and attributes under a new id, as in SNS raw delivery. */
+    FORM_SNS, /* An SNS notification in JSON, under a new id. */
+    FORM_COUNT
+};
+
+/* This struct has no padding, so that it can be compared with memcmp() and uses little
+ * memory per message. */
+struct message_fields {
+    uint64_t received_ms; /* The cluster time at which the message was accepted. */
+    uint64_t account;     /* The publisher's account (queue/tenant/account.h). */
+    uint32_t delay_secs;  /* The publish delay in seconds, counted from received_ms. */
+    /* The milliseconds of the delay in addition to delay_secs, 0 to 999. */
+    uint16_t delay_rest_ms;
+    uint16_t form;   /* An enum delivery_form. */
+    uint32_t ttl_ms; /* The time to live from received_ms, or 0 for no limit. */
+    uint32_t body_size;
+    uint32_t body_crc; /* The CRC-32C of the body. */
+    uint32_t attributes_size;
+    uint8_t key_size; /* The size of the message key, or 0 if there is none. */
+    uint8_t type;     /* An enum body_type. */
+    /* 0 (only in the leader's memory), 1 (replicated) or 2 (replicated and fsynced). */
+    uint8_t durability;
+    uint8_t priority;        /* 1 (highest) to 16 (lowest). */
+    uint8_t attributes_kind; /* An enum attributes_kind. */
+    uint8_t is_replayed;     /* 1 if a replay read the message from the archive. */
+    /* The size of the topic envelope (queue/topic/envelope.h), or 0 if this is not a topic
+     * message. */
+    uint16_t envelope_size;
+};
+
+_Static_assert(sizeof(struct message_fields) == 48, "message_fields has no padding");
+
+/* Returns the fields of a publish that specifies no options. */
+static inline struct message_fields
+message_fields_default(void)
+{
+    return (struct message_fields){.type = BODY_TEXT, .durability = 1, .priority = 8};
+}
+
+/* The optional fields of records and snapshots, as X(field number, name, min, max) in
+ * ascending order of number. A field is encoded and included in the digest only if it
+ * differs from its default, so an unused field takes no space. */
+#define LATE_FIELDS(X)                                                                 \
+    X(1, priority, 1, MESSAGE_PRIORITIES)                                              \
+    X(2, attributes_kind, 0, 3)                                                        \
+    X(3, delay_rest_ms, 0, 999)                                                        \
+    X(4, ttl_ms, 0, UINT32_MAX)                                                        \
+    X(5, is_replayed, 0, 1)                                                            \
+    X(6, account, 0, ACCOUNT_ID_MAX)                                                   \
+    X(7, form, 0, FORM_COUNT - 1)
+
+/* Returns the earliest time at which the message may be delivered. */
+static inline uint64_t
+message_fields_ready_ms(const struct message_fields *f)
+{
+    return f->received_ms + (uint64_t)1000 * f->delay_secs + f->delay_rest_ms;
+}
+
+static inline uint64_t
+message_fields_blob_bytes(const struct message_fields *f)
+{
+    return (uint64_t)f->body_size + f->key_size + f->attributes_size + f->envelope_size;
+}
+
+/* Returns true if every field is within its range. */
+bool message_fields_are_valid(const struct message_fields *f);
+
+#define DEDUP_BYTES 128 /* The maximum size of a deduplication id. */
+
+/* The position of a publish among those of its producer (queue/message/producer.h). */
+struct producer_sequence {
+    uint64_t producer; /* The producer's number. */
+    uint64_t seq;      /* The sequence number, or 0 if the publish has none. */
+    /* The producer's publishes up to and including this sequence number are removed
+     * from its in-flight window. Normally the client already has their replies and will
+     * not retry them. The leader may raise the number if the windows reach their memory
+     * limit. */
+    uint64_t forgotten;
+};
+
+/* Returns true if a message with the fields f may have this sequence number. */
+static inline bool
+producer_sequence_is_valid(const struct producer_sequence *sequence,
+                           const struct message_fields *f)
+{
+    return sequence->forgotten < sequence->seq && sequence->seq <= LIMIT_PRODUCER_SEQ &&
+           f->durability > 0;
+}
+
+/* The location of a topic's PUBLISH record in the archive (queue/topic/topic.h). */
+struct archive_location {
+    bool is_archived;
+    uint32_t offset; /* The byte offset within the segment. */
+    /* The byte offset in the topic's archive at which the segment starts. */
+    uint64_t segment;
+};
+
+/* The fields of a PUBLISH record. All slices are borrowed. A durability-0 message is
+ * not replicated, so it has a PUBLISH record only when a leadership transfer passes it
+ * to the next leader. */
+struct record_publish {
+    struct uuid id;
+    uint64_t order; /* A unique number that orders messages with the same ready time. */
+    struct message_fields fields;
+    /* The sizes of `key`, `body` and `attributes` must match those in `fields`. */
+    struct slice key;
+    struct slice body;
+    struct slice attributes;
+    struct slice dedup;    /* The deduplication id, or empty. */
+    struct slice envelope; /* Empty unless this is a topic message. */
+    struct archive_location location;
+    struct producer_sequence producer;
+    /* The entire encoded record, starting at its type byte. The decoder sets this
+     * field. */
+    struct slice encoded;
+};
+
+/* Sets the message key and body with their sizes and the body's CRC. Clears the
+ * attributes, deduplication id, envelope, archive location and sequence number. */
+void record_publish_set_body(struct record_publish *publish,
+                             struct slice key,
+                             struct slice body);
+
+/* Sets the attributes of a publish, and records their size and their encoding `kind`
+ * (an enum attributes_kind). Borrows `attributes`. */
+void record_publish_set_attributes(struct record_publish *publish,
+                                   uint8_t kind,
+                                   struct slice attributes);
+/* Returns true if the body matches its CRC-32C. The decoder does not check this, so
+ * that a message with a corrupt body can still be identified. */
+bool record_publish_is_intact(const struct record_publish *publish);
+
+/* --- Internal to src/queue. man/holdfast-files.5 defines the encodings --- */
+
+struct message;
+struct message_position;
+
+/* Appends the fields of a PUBLISH record to `out`. The record's queue number is already
+ * in `out` at the offset fields_at, and the checksum covers it too. */
+void record_publish_put(struct bytes *out,
+                        size_t fields_at,
+                        const struct record_publish *publish);
+/* Decodes the fields of a PUBLISH record into ret_publish, which borrows from the
+ * input. `fields` points to the record's queue number, where the checksummed bytes
+ * begin. Returns ST_VERSION for an unknown optional field, and ST_CORRUPT for an
+ * invalid value or header checksum. */
+enum status record_publish_get(struct reader *r,
+                               const uint8_t *fields,
+                               struct record_publish *ret_publish) MUST_USE;
+
+/* Extracts only the archive location from a PUBLISH record, without verifying
+ * checksums. Returns false if the record has no location. */
+bool record_publish_find_location(struct slice fields,
+                                  struct archive_location *ret_location);
+
+/* Appends a message's snapshot frame except for the body and message key, which the
+ * caller writes next. */
+void snapshot_message_put(struct bytes *out, const struct message *m);
+
+struct snapshot_message {
+    uint64_t queue;
+    /* The number of the session that the message is delivered to, or 0. */
+    uint64_t consumer;
+    uint8_t state;
+    struct slice body_and_key;
+    struct slice envelope;
+    struct slice attributes;
+};
+
+/* Decodes a message's snapshot frame. Stores the id and immutable fields in m, and the
+ * mutable fields in ret_position, except for the queue, consumer and state. Those three
+ * and the message's contents go into ret_rest, which borrows from the input. Does not
+ * check the message against its queue.
+ *
+ * Returns ST_CORRUPT for an invalid value, and ST_VERSION for an unknown optional
+ * field. */
+enum status snapshot_message_get(struct reader *r,
+                                 struct message *m,
+                                 struct message_position *ret_position,
+                                 struct snapshot_message *ret_rest) MUST_USE;
+
+/* Returns true if any field of m->delivery is set. In a snapshot, such a message is
+ * followed by a SNAPSHOT_DELIVERY frame. */
+bool message_was_delivered(const struct message *m);
+
+/* Appends the contents of the message's SNAPSHOT_DELIVERY frame. */
+void snapshot_delivery_put(struct bytes *out, const struct message *m);
+
+/* Decodes a SNAPSHOT_DELIVERY frame into m->delivery. Sets r->bad if the frame is
+ * invalid. */
+void snapshot_delivery_get(struct reader *r, struct message *m);
+
+/* Returns the digest of a durable message, including its state, other mutable fields
+ * and history. */
+uint64_t digest_message(const struct message *m);
+
+#endif

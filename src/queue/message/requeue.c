@@ -1,0 +1,370 @@
+/* Requeues or dead-letters messages whose delivery failed.
+ *
+ *   in flight ──► waiting, at the back of the queue, after the retry delay
+ *        │
+ *        │ reached max-deliveries or max-retries, or was rejected
+ *        ▼
+ *     failed ──► removed (on-exhausted, on-reject, or durability 0)
+ *            ──► waiting in the dead-letter-queue, if that queue exists and is not full
+ *            ──► a dead letter in its own queue
+ *
+ * If the queue's exhaust-on is `delivery`, a leased message waits again even at max-deliveries. It
+ * fails when the leader next selects it for a delivery (broker/delivery/expiry.h).
+ *
+ * A reply to an SQS or SMQ receive can contain several messages with the same ordered key. If
+ * the consumer fails on one of them, it must not process the later ones. Their deliveries
+ * therefore do not count.
+ *
+ * Every node derives the outcome from the same queue settings. A log record therefore
+ * does not contain the outcome. It contains the messages' new order numbers (their
+ * places in the delivery order), which only the leader can determine. */
+#include "queue/message/requeue.h"
+
+#include "base/limits.h"
+#include "base/mem.h"
+#include "queue/message/dedup.h"
+#include "queue/events.h"
+#include "queue/message/keys.h"
+#include "queue/message/leased.h"
+#include "queue/message/move.h"
+#include "queue/snapshot/snapshot_write.h"
+#include "queue/state.h"
+#include "queue/undo_records.h"
+
+#include <assert.h>
+
+bool
+message_lacks_dead_space(const struct message *m)
+{
+    const struct queue *q = m->queue;
+    if (q->settings[SETTING_EXHAUST_ON] != EXHAUST_ON_DELIVERY || q->is_dedicated ||
+        q->settings[SETTING_ON_EXHAUSTED] == POLICY_DISCARD ||
+        m->fields.durability == 0)
+        return false;
+    const struct queue *to =
+        queue_dead_target(CONTAINER_OF(q->accounts, struct state, accounts), q);
+    /* The history can still grow before message_dead_letter() checks the actual cost. */
+    return to != NULL &&
+           queue_is_full_for(to, message_max_cost_bytes(m->body->size, true));
+}
+
+/* Returns true if the delivery that has just failed was the message's last attempt, and the message
+ * must leave the queue now. */
+static bool
+is_exhausted(const struct message *m, const struct requeue *how)
+{
+    uint64_t max_deliveries = m->queue->settings[SETTING_MAX_DELIVERIES];
+    uint64_t max_retries = m->queue->settings[SETTING_MAX_RETRIES];
+    if (how->blame == BLAME_SHARED_LOSS || how->blame == BLAME_NONE)
+        return false;
+    if (m->state == MESSAGE_LEASED &&
+        m->queue->settings[SETTING_EXHAUST_ON] == EXHAUST_ON_DELIVERY)
+        return false;
+    if (max_deliveries > 0)
+        return message_attempts(m) >= max_deliveries &&
+               !queue_is_limit_suspended(m->queue) && !message_lacks_dead_space(m);
+    if (how->blame == BLAME_SOLO_LOSS)
+        return max_retries > 0 && m->delivery.solo_losses + 1 >= LIMIT_SOLO_LOSSES;
+    return how->is_retry && max_retries > 0 && m->delivery.retries + 1u >= max_retries;
+}
+
+/* Returns the delay after a message's nth failure. The delay starts at secs and doubles
+ * with each failure up to retry-delay-max-secs. */
+static uint64_t
+doubled_delay_ms(const struct queue *q, uint64_t secs, uint32_t nth)
+{
+    uint64_t max = q->settings[SETTING_RETRY_DELAY_MAX_SECS];
+    if (max > LIMIT_RETRY_DELAY_SECS)
+        max = LIMIT_RETRY_DELAY_SECS;
+    if (secs == 0)
+        return 0;
+    for (uint32_t times = 1; times < nth && secs < max; times++)
+        secs *= 2; /* The delay reaches its maximum after at most 20 doublings. */
+    return 1000 * (secs < max ? secs : max);
+}
+
+static uint64_t
+retry_delay_ms(const struct message *m)
+{
+    return doubled_delay_ms(m->queue, m->queue->settings[SETTING_RETRY_DELAY_SECS],
+                            message_attempts(m));
+}
+
+uint64_t
+message_backoff_ms(const struct message *m, uint32_t nth)
+{
+    uint64_t secs = m->queue->settings[SETTING_RETRY_DELAY_SECS];
+    return doubled_delay_ms(m->queue, secs > 0 ? secs : 1, nth);
+}
+
+static void
+waits(const struct requeue *how, struct message *m)
+{
+    if (how->waits_cb != NULL)
+        how->waits_cb(how->ctx, m);
+}
+
+/* Records why the last delivery of a message failed, if its consumer could not report that. The
+ * dead letter would otherwise show only that its attempts are used up. */
+static void
+explain_last_failure(struct state *s, struct message *m, const struct requeue *how)
+{
+    bool is_timeout = how->kind == MSG_HISTORY_TIMED_OUT;
+    if (m->fields.durability == 0 || (!is_timeout && how->blame != BLAME_SOLO_LOSS))
+        return;
+    if (s->snapshot != NULL)
+        snapshot_touch(s->snapshot, m);
+    struct msg_history_event event = {how->now_ms, message_consumer(m), how->kind};
+    msg_history_add(s, m, &event);
+    msg_history_set_text(
+        s, m,
+        slice_from_text(is_timeout
+                            ? "ack-timeout-secs elapsed without an ack"
+                            : "the consumer was lost while it had only this message"));
+}
+
+static void
+count_loss(struct delivery_info *delivery, const struct requeue *how)
+{
+    if (how->blame == BLAME_SOLO_LOSS && delivery->solo_losses < UINT8_MAX)
+        delivery->solo_losses++;
+    if (how->blame == BLAME_SHARED_LOSS && delivery->shared_losses < UINT8_MAX)
+        delivery->shared_losses++;
+    if (how->is_node_loss && delivery->node_losses < UINT8_MAX)
+        delivery->node_losses++;
+    /* If the consumer itself has reported the failure, the message did not crash it.
+     * The message is then no longer blamed for the consumers that were lost earlier. */
+    if (how->blame == BLAME_FAILURE && !how->is_unseen &&
+        how->kind != MSG_HISTORY_OVERDUE)
+        delivery->shared_losses = delivery->solo_losses = 0;
+}
+
+/* Returns true if `earlier`, a preceding message with the same message key, can block
+ * m. A durability-0 message cannot block a durable one, because followers do not have
+ * it and would compute a different result. */
+static bool
+may_block(const struct message *earlier, const struct message *m)
+{
+    return earlier->fields.durability > 0 || m->fields.durability == 0;
+}
+
+/* Returns true if m is leased, and an earlier message with the same ordered key has failed or
+ * is not yet deleted. */
+static bool
+is_blocked(const struct message *m)
+{
+    if (m->state != MESSAGE_LEASED || !keys_keep_order(m->queue))
+        return false;
+    /* bound: the messages of one receive reply, because a reply always begins with the
+     * first message of a message key */
+    for (const struct message *earlier = keys_previous(m); earlier != NULL;
+         earlier = keys_previous(earlier))
+        if (may_block(earlier, m))
+            return true;
+    return m->delivery.is_blocked;
+}
+
+/* Sets is_blocked in the leased messages that follow m and have the same ordered
+ * message key, so that their deliveries do not count. Call it when the lease of m ends
+ * without a delete. The flag is needed because m may have been dead-lettered or paged
+ * out when their own leases end. */
+static void
+block_followers(struct state *s, const struct message *m)
+{
+    if (m->state != MESSAGE_LEASED || !keys_keep_order(m->queue))
+        return;
+    for (struct message *later = keys_next_in_flight(m); later != NULL;
+         later = keys_next_in_flight(later)) {
+        if (later->state != MESSAGE_LEASED || !may_block(m, later))
+            continue;
+        struct message_position position = message_position(later);
+        position.delivery.is_blocked = true;
+        message_move(s, later, &position, NULL);
+    }
+}
+
+void
+message_requeue(struct state *s, struct message *m, struct requeue *how)
+{
+    assert(m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED);
+    bool was_blocked = !how->is_unseen && is_blocked(m);
+    bool counts = !how->is_unseen && !was_blocked;
+    if (counts && how->counts_cb != NULL)
+        how->counts_cb(how->ctx, m, how->kind);
+    if (!how->is_unseen)
+        block_followers(s, m);
+    if (counts && is_exhausted(m, how)) {
+        explain_last_failure(s, m, how);
+        message_dead_letter(s, m, DEAD_ATTEMPTS, how);
+        return;
+    }
+    uint64_t ready_ms = how->ready_ms;
+    if (ready_ms == 0)
+        ready_ms = how->now_ms + (counts ? retry_delay_ms(m) : 0);
+    /* With exhaust-on=delivery, a leased message that has reached max-deliveries returns to its old
+     * position. The next delivery from the queue then dead-letters it, however long the queue
+     * is. */
+    bool is_in_place = counts && m->state == MESSAGE_LEASED &&
+                       message_is_exhausted(m) && !message_lacks_dead_space(m);
+    if (is_in_place)
+        ready_ms = m->ready_ms;
+    uint64_t order = is_in_place || keys_keep_order(m->queue) ? m->order : how->order++;
+    struct message_position position = message_waiting_position(m, order, ready_ms);
+    /* A delivery that ended because a node was lost must not count towards max-deliveries.
+     * node_losses normally offsets it. If node_losses cannot grow any further, subtract the
+     * delivery instead. */
+    bool must_subtract =
+        !counts || (how->is_node_loss && m->delivery.node_losses == UINT8_MAX);
+    /* The message's delivery count in this queue can be 0, because message_extend()
+     * reinstates a lease without counting a delivery, unless is_blocked is set here. */
+    position.delivery.is_blocked = how->is_unseen && m->state == MESSAGE_LEASED;
+    if (must_subtract && message_own_deliveries(m) > 0)
+        position.deliveries--;
+    if (how->is_retry && position.delivery.retries < LIMIT_RETRIES)
+        position.delivery.retries++;
+    count_loss(&position.delivery, how);
+    struct msg_history_event event = {how->now_ms, message_consumer(m),
+                                      was_blocked ? MSG_HISTORY_BLOCKED : how->kind};
+    message_move(s, m, &position, &event);
+    waits(how, m);
+}
+
+void
+message_return(struct state *s,
+               struct message *m,
+               const struct record_return *back,
+               struct requeue *how)
+{
+    how->ready_ms = back->ready_ms;
+    how->order = back->order;
+    how->dead_order = back->dead_order;
+    how->kind = back->history_kind != 0 ? back->history_kind : MSG_HISTORY_RELEASED;
+    how->is_unseen = back->cause == RETURN_UNSEEN;
+    how->is_retry = back->cause == RETURN_RETRY || back->cause == RETURN_OUTAGE;
+    how->is_node_loss = back->cause == RETURN_NODE_LOSS;
+    bool is_blameless = how->is_node_loss || back->cause == RETURN_INTERRUPTED ||
+                        back->cause == RETURN_OUTAGE;
+    how->blame = back->cause == RETURN_SOLO_LOSS     ? BLAME_SOLO_LOSS
+                 : back->cause == RETURN_SHARED_LOSS ? BLAME_SHARED_LOSS
+                 : is_blameless                      ? BLAME_NONE
+                                                     : BLAME_FAILURE;
+    message_requeue(s, m, how);
+}
+
+void
+message_dead_letter(struct state *s,
+                    struct message *m,
+                    enum dead_reason reason,
+                    struct requeue *how)
+{
+    const struct queue *q = m->queue;
+    struct queue *to =
+        queue_dead_target_is_suspended(q) ? NULL : queue_dead_target(s, q);
+    enum setting_id policy =
+        reason == DEAD_ATTEMPTS ? SETTING_ON_EXHAUSTED : SETTING_ON_REJECT;
+    bool is_discarded = reason != DEAD_MOVED && reason != DEAD_DAMAGED &&
+                        !how->never_discards && q->settings[policy] == POLICY_DISCARD;
+    /* The dead-letter queue can already have a message with this id, but only if it is
+     * a topic message. If that copy came from this queue, this message is a
+     * replay that has failed again, and it is removed. If the copy came from another
+     * queue, this message becomes a dead letter in its own queue. */
+    const struct message *copy = to == NULL ? NULL : queue_message(to, &m->id);
+    bool is_dead_already = copy != NULL && copy->delivery.source_queue == q->number;
+    if (m->fields.durability == 0 || is_dead_already || is_discarded) {
+        message_remove(s, m, is_dead_already ? REMOVED_MERGED : REMOVED_DISCARDED);
+        return;
+    }
+    events_count_dead_letter(s, m->queue);
+    if (how->dead_letter_cb != NULL)
+        how->dead_letter_cb(how->ctx, m->queue, reason);
+    /* If the dead-letter queue is full, the dead letter stays in its own queue and counts towards
+     * that queue's limits. The exception is a dedicated queue (queue/topic/subscription.h). Its dead
+     * letters always move, because its subscriptions stop adding messages while its dead-letter
+     * queue is full (broker/topic/backfill.c). */
+    if (to != NULL && !q->is_dedicated && queue_is_full_for(to, message_cost_bytes(m)))
+        to = NULL;
+    if (to == NULL || copy != NULL || reason == DEAD_DAMAGED) {
+        message_to_dlq(s, m, reason, how->now_ms);
+        return;
+    }
+    struct message_position position =
+        message_waiting_position(m, how->dead_order++, how->now_ms);
+    position_invalidate_handle(&position);
+    position.queue = to;
+    position.delivery.source_queue = q->number;
+    position.delivery.deliveries_before = m->deliveries;
+    position.delivery.retries = 0;
+    position.delivery.shared_losses = position.delivery.solo_losses = 0;
+    position.delivery.node_losses = 0;
+    /* The dead letter of a dedicated or ordered (FIFO) queue starts a new retention period. For
+     * other queues the period continues, as in SQS. */
+    if (q->is_dedicated || keys_keep_order(q))
+        position_renew(&position, &m->fields, how->now_ms);
+    struct msg_history_event event = {how->now_ms, message_consumer(m),
+                                      msg_history_kind_of_reason(reason)};
+    message_move(s, m, &position, &event);
+    waits(how, m);
+}
+
+/* Requeues either the durable or the durability-0 messages of a session in delivery
+ * order. The durable messages must go first, so that their new order numbers do not
+ * depend on messages that only the leader has. */
+static void
+return_unacked(struct state *s, struct session *x, bool is_durable, struct requeue *how)
+{
+    LIST_FOREACH_SAFE (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if ((m->fields.durability > 0) == is_durable)
+            message_requeue(s, m, how);
+    }
+}
+
+static void
+end_as(struct state *s,
+       struct session *x,
+       enum msg_history_kind kind,
+       struct requeue *how)
+{
+    if (s->snapshot != NULL)
+        snapshot_touch_session(s->snapshot, x);
+    how->kind = (uint8_t)kind;
+    how->blame = BLAME_NONE;
+    return_unacked(s, x, true, how);
+    return_unacked(s, x, false, how);
+    index_remove_session(x);
+    struct undo_record *undo = undo_log_add(s, UNDO_SESSION_GONE);
+    if (undo != NULL)
+        undo->session.session = x;
+    else
+        mem_free(x);
+}
+
+void
+session_end(struct state *s, struct session *x, struct requeue *how)
+{
+    enum msg_history_kind kind = x->is_saved ? MSG_HISTORY_EXPIRED : MSG_HISTORY_ENDED;
+    end_as(s, x, x->is_link ? MSG_HISTORY_DETACHED : kind, how);
+}
+
+void
+session_close(struct state *s, struct session *x, struct requeue *how)
+{
+    end_as(s, x, MSG_HISTORY_CLOSED, how);
+}
+
+void
+queue_end_leases(struct state *s, struct queue *q, uint32_t count, struct requeue *how)
+{
+    how->kind = MSG_HISTORY_OVERDUE;
+    struct message *next = leased_first(q);
+    while (count > 0) {
+        struct message *m = next;
+        assert(m != NULL && m->until_ms <= how->now_ms &&
+               "the record ends more leases than have expired");
+        next = leased_next(m);
+        if (m->fields.durability == 0)
+            continue;
+        message_requeue(s, m, how);
+        count--;
+    }
+}

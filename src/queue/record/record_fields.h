@@ -1,0 +1,477 @@
+/* Defines the record types and their fields. This header contains only plain data, so
+ * src/rpc may include it. Other code includes queue/record/record.h. */
+#ifndef HF_QUEUE_RECORD_FIELDS_H
+#define HF_QUEUE_RECORD_FIELDS_H
+
+#include "base/limits.h"
+#include "base/uuid.h"
+#include "queue/backlog/backlog_fields.h"
+#include "queue/tenant/credential.h"
+#include "queue/event_fields.h"
+#include "queue/message/ledger_fields.h"
+#include "queue/tenant/login.h"
+#include "queue/message/message_fields.h"
+#include "queue/tenant/quota_fields.h"
+#include "queue/settings.h"
+#include "queue/topic/topic_fields.h"
+
+enum record_type {
+    RECORD_NOOP = 1, /* Only advances cluster time. */
+    /* Starts a new leader's tenure (epoch) and marks all sessions as disconnected but
+     * resumable. */
+    RECORD_EPOCH = 2,
+    RECORD_QUEUE_CREATE = 3,
+    RECORD_QUEUE_DELETE = 4,
+    RECORD_LOGIN_SET = 5,
+    RECORD_SETTINGS_SET = 6,
+    RECORD_PUBLISH = 7,
+    RECORD_ASSIGN = 8,       /* Delivers a waiting message to a session. */
+    RECORD_ACK = 9,          /* Removes an in-flight message. */
+    RECORD_NACK = 10,        /* Rejects an unacknowledged message. */
+    RECORD_DELETE = 11,      /* Deletes a waiting, delayed or in-flight message. */
+    RECORD_MOVE_TO_DLQ = 12, /* Dead-letters a message without a delivery. */
+    RECORD_DLQ_DELETE = 13,
+    RECORD_SESSION_OPEN = 14,
+    RECORD_SESSION_RESUME = 15,
+    RECORD_SESSION_CAPACITY = 16,
+    RECORD_SESSION_SAVE = 17,
+    RECORD_SESSION_END = 18, /* Ends a session and requeues its messages. */
+    /* Records that a session has received its first message. It is needed only if that
+     * message had durability 0, because such a delivery has no ASSIGN record. */
+    RECORD_SESSION_RECEIVED = 19,
+    RECORD_STATS_ROW = 20,
+    RECORD_USAGE_ROW = 21,
+    RECORD_STATS_SEAL = 22, /* Moves statistics and usage rows to a segment file. */
+    RECORD_LEDGER_ADD = 23, /* Counts messages that have no records (queue/message/ledger.h). */
+    /* Deletes the statistics or usage rows before a given day. */
+    RECORD_HISTORY_TRIM = 24,
+    RECORD_FORMAT_VERSION = 25, /* Raises the cluster's format version. */
+    RECORD_REDRIVE = 26,        /* Requeues the dead letters that match a rule. */
+    RECORD_PURGE = 27,          /* Removes the messages that match a rule. */
+    RECORD_SESSION_CLOSE = 28,  /* Like SESSION_END, but by an operator. */
+    RECORD_LEASE = 29,          /* Leases a waiting message until a deadline. */
+    RECORD_EXTEND = 30,         /* Changes the deadline of a lease. */
+    RECORD_LEASES_OVER = 31,    /* Requeues messages with expired leases. */
+    RECORD_RETURN = 32,         /* Returns one in-flight message for a retry. */
+    RECORD_LINK_OPEN = 33,      /* Like SESSION_OPEN, for an AMQP link. */
+    RECORD_REASON = 34,         /* Stores a consumer's failure reason. */
+    RECORD_DEDUPS_FORGET = 37,  /* Removes the oldest deduplication ids. */
+    RECORD_ACCESS_SET = 40,     /* Creates or replaces an access key. */
+    RECORD_ACCESS_DELETE = 41,
+    /* Starts or ends a task, which is a background redrive, move or replay. */
+    RECORD_TASK_SET = 43,
+    /* Moves the next batch of messages for a running redrive or move task. */
+    RECORD_TASK_STEP = 44,
+    /* Turns a queue that the same log entry created into a topic. */
+    RECORD_TOPIC_CREATE = 45,
+    RECORD_TOPIC_TRIM = 46,       /* Drops the oldest archive segments. */
+    RECORD_SUBSCRIPTION_SET = 47, /* Creates or replaces a subscription. */
+    RECORD_FEED = 48,             /* Adds archived messages to a subscription. */
+    RECORD_EVENT = 50,            /* Adds an audit event or a notification. */
+    /* Carries replies to client requests, so that they survive a leader change
+     * (broker/reply_log.h). Does not change the state. */
+    RECORD_LOGGED_REPLIES = 51,
+    /* Marks a session as connected again after a failover that its client's connection
+     * survived. */
+    RECORD_SESSION_REATTACH = 52,
+    RECORD_PAGE_OUT = 53, /* Moves resident messages to a segment file. */
+    RECORD_PAGE_IN = 54,  /* Makes messages from a segment file resident. */
+    /* Deletes segments with all the messages that remain in them. */
+    RECORD_SEGMENT_DROP = 55,
+    RECORD_PRODUCER_SET = 56, /* Creates or updates a producer (queue/message/producer.h). */
+    RECORD_PRODUCER_DELETE = 57,
+    RECORD_QUEUE_PAUSE = 59, /* Pauses or resumes the delivery of a queue's messages. */
+    RECORD_SUBSCRIPTION_SEEK = 60, /* Changes a subscription's position. */
+    RECORD_SUBSCRIPTION_DELETE = 61,
+    /* Lists the subscriptions whose filters match the next PUBLISH record of a topic. */
+    RECORD_MATCHES = 62,
+    /* Counts a replay or redrive towards a queue's daily limits. */
+    RECORD_DAILY_TASKS = 63,
+    RECORD_METADATA_SET = 64, /* Replaces a queue's tags and stored attributes. */
+    /* Turns a queue that the same log entry created into a dedicated queue. */
+    RECORD_QUEUE_DEDICATE = 68,
+    RECORD_IMPORT_MESSAGE = 69, /* Adds a message from another cluster or a backup. */
+    /* Adds an imported deduplication id, or a publish of an imported producer. */
+    RECORD_IMPORT_PUBLISHED = 70,
+    RECORD_TOPIC_POSITION = 71, /* Sets the sequence number of an imported topic. */
+    RECORD_QUEUE_FENCE = 75,    /* Replaces a queue's fence (queue/fence.h). */
+    RECORD_TYPE_COUNT
+};
+
+/* The progress of a queue's move to another cluster (queue/fence.h). */
+enum fence_phase {
+    FENCE_NONE,
+    /* The queue delivers no messages, but accepts publishes and acknowledgements. */
+    FENCE_DRAINING,
+    FENCE_CLOSED, /* Clients cannot use the queue while it is being copied. */
+    /* The queue's copy in the target cluster is verified, and clients may already be using
+     * that copy. The move can no longer be aborted. */
+    FENCE_COMMITTED,
+    FENCE_MOVED, /* The queue is an empty placeholder for the one that has moved. */
+};
+
+struct queue_fence {
+    uint8_t phase;      /* An enum fence_phase. */
+    struct uuid move;   /* The id of the move, which all queues of the move share. */
+    struct uuid target; /* The id of the target cluster. */
+};
+
+/* The fields of PRODUCER_SET. PRODUCER_DELETE uses only `id`. */
+struct record_producer {
+    struct uuid id;
+    uint64_t generation;
+    uint64_t used_ms;
+    uint64_t forgotten;
+    uint64_t account; /* Used only if the record creates the producer. */
+};
+
+/* The fields of IMPORT_MESSAGE (queue/import.h). */
+struct record_import {
+    /* The message's position in the delivery order, and the number of the queue that
+     * dead-lettered it. Both override the values that are encoded in `stored`. */
+    uint64_t order;
+    uint64_t source_queue;
+    /* The backlog segment id that is needed to verify the checksum in `stored`. */
+    uint64_t segment;
+    struct slice stored; /* One stored message (queue/backlog/stored_message.h). */
+};
+
+/* The fields of IMPORT_PUBLISHED. The record describes a publish from before the
+ * import, so that the imported queue recognizes a retry of that publish. */
+struct record_published {
+    struct uuid id; /* The id of the published message. */
+    uint64_t received_ms;
+    uint64_t producer;  /* The number of the producer (queue/message/producer.h). */
+    uint64_t seq;       /* The producer's sequence number for the publish, or 0. */
+    struct slice dedup; /* The deduplication id, or empty. */
+};
+
+/* The fields of TOPIC_POSITION. last_ms and since_ms set the fields of the same names
+ * in struct topic (queue/topic/topic.h). */
+struct record_topic_position {
+    uint64_t sequence; /* The sequence number of the topic's next message. */
+    uint64_t last_ms;
+    uint64_t since_ms;
+};
+
+struct record_queue_create {
+    struct slice name;
+    enum queue_tier tier;
+    uint64_t settings[SETTING_COUNT];
+    struct login_secret logins[ROLE_COUNT];
+    /* The id of the tenant that owns the queue (queue/tenant/tenant.h), or empty if it has no owner. */
+    struct slice owner;
+};
+
+/* In an encoded LOGIN_SET record, this bit of the role byte is set if the record
+ * includes keep_until_ms. */
+#define RECORD_LOGIN_KEEPS 0x80
+
+struct record_login_set {
+    enum login_role role;
+    struct login_secret login;
+    /* The expiry of the old credentials. 0 revokes them immediately. */
+    uint64_t keep_until_ms;
+};
+
+enum dead_reason {
+    DEAD_NACK = 1,
+    DEAD_MOVED = 2,
+    DEAD_DAMAGED = 3,
+    DEAD_ATTEMPTS = 4, /* The message reached max-deliveries or max-retries. */
+};
+/* The size of an array indexed by enum dead_reason, including the unused value 0. */
+#define DEAD_REASONS 5
+
+struct record_settings_set {
+    uint32_t count;
+    struct {
+        enum setting_id id;
+        uint64_t value;
+    } items[SETTING_COUNT];
+};
+
+struct record_session {
+    /* The session number, which is unique in the queue. Sessions with lower numbers are
+     * offered messages first. */
+    uint64_t session;
+    struct uuid id; /* For OPEN and RESUME, the new session id. */
+    /* For OPEN, RESUME and CAPACITY, the maximum number of unacknowledged messages. */
+    uint32_t capacity;
+    struct credential credential; /* For OPEN and RESUME, the client's credential. */
+    /* For END and CLOSE, the order number (message.order) of the first requeued
+     * message. Further messages get consecutive numbers in delivery order. */
+    uint64_t order;
+};
+
+/* The reason for which a MOVE_TO_DLQ record dead-letters a message. */
+enum move_cause {
+    MOVE_REQUESTED, /* An administrator asked for it. */
+    MOVE_DAMAGED,   /* The leader found the body corrupt. */
+    MOVE_EXHAUSTED, /* See message_is_exhausted(). */
+    MOVE_REJECTED, /* A consumer rejected it, and the queue's on-reject does not apply. */
+    MOVE_CAUSE_COUNT
+};
+
+struct record_message {
+    struct uuid id;
+    uint64_t session; /* For ASSIGN, the number of the receiving session. */
+    /* For NACK and MOVE_TO_DLQ, the message's order number in the dead-letter queue, or
+     * 0 if dead letters stay in their own queue. */
+    uint64_t dead_order;
+    uint8_t cause;   /* For MOVE_TO_DLQ, an enum move_cause. */
+    uint8_t removal; /* For DELETE and DLQ_DELETE, an enum removal_reason. */
+};
+
+struct record_lease {
+    struct uuid id;
+    /* The lease number, which distinguishes successive leases of the same message. */
+    uint32_t lease;
+    uint64_t until_ms;            /* The end of the lease. */
+    struct credential credential; /* The credential of the client that asked for it. */
+    /* For LEASE, combines a hash of the client's id for the receive request with the message's
+     * position in the reply, so that a repeated request gets the same reply (broker/api/attempts.h). 0
+     * if the request has no such id. */
+    uint64_t attempt;
+};
+
+/* The fields of a LEASES_OVER record, which requeues the `count` durable messages whose
+ * leases end first. The requeued messages get consecutive order numbers from `order`.
+ * Messages that move to the dead-letter queue instead get theirs from dead_order. */
+struct record_leases_over {
+    uint32_t count;
+    uint64_t order;
+    uint64_t dead_order;
+};
+
+/* The reason for which a RETURN record requeues a message. */
+enum return_cause {
+    /* An SQS, SMQ or AMQP consumer returned the message. */
+    RETURN_RELEASED,
+    /* No consumer has started to process the message, so the delivery does not count. */
+    RETURN_UNSEEN,
+    /* A WebSocket consumer asked for a retry, or an AMQP consumer reported a failed delivery.
+     * Both count towards max-retries. */
+    RETURN_RETRY,
+    /* The consumer shut down while it was processing the message, which is not a failure. */
+    RETURN_INTERRUPTED,
+    /* The consumer was lost while it had no other message (broker/delivery/isolation.h). */
+    RETURN_SOLO_LOSS,
+    /* The consumer was lost while it had other messages too, any of which may be the cause. */
+    RETURN_SHARED_LOSS,
+    /* The node of an AMQP consumer shut down or failed, or the target of a transaction was
+     * full or unavailable. The next consumer sees a higher
+     * delivery count, but the delivery does not count towards max-deliveries. */
+    RETURN_NODE_LOSS,
+    /* Like RETURN_RETRY, but the message is not dead-lettered, because all deliveries of its queue
+     * are failing. */
+    RETURN_OUTAGE,
+    RETURN_CAUSES
+};
+
+struct record_return {
+    struct uuid id;
+    /* The earliest time of redelivery, or 0 to use the queue's retry delay. */
+    uint64_t ready_ms;
+    uint64_t order;
+    uint64_t dead_order;
+    uint8_t cause; /* An enum return_cause. */
+    /* The enum msg_history_kind to record, or 0 for MSG_HISTORY_RELEASED. */
+    uint8_t history_kind;
+};
+
+struct record_reason {
+    struct uuid id;
+    /* The consumer's explanation of why it failed to process the message, 1 to
+     * LIMIT_REASON_BYTES of UTF-8. */
+    struct slice text;
+};
+
+/* The encoded replies to the requests that one node's gateway forwarded to the
+ * leader. They are stored in the log so that they survive a leader change
+ * (broker/reply_log.h). */
+struct record_logged_replies {
+    uint64_t gateway;
+    struct slice items;
+};
+
+/* An access key. */
+struct record_access {
+    struct slice id; /* The key's id. ACCESS_DELETE uses no other field. */
+    /* The current secret, and the previous secret or an empty slice. */
+    struct slice secrets[2];
+    uint64_t until_ms; /* The expiry of the previous secret, or 0 if there is none. */
+    /* The generation of the current secret, which starts at 1 and increases with each
+     * rotation. The previous secret has the generation before it. */
+    uint32_t generation;
+    /* The key's permission rules as text, for access_rules_parse(). */
+    struct slice rules;
+    struct quotas quotas;
+    /* The key's number. Records do not contain it. It is assigned when the record that
+     * creates the key is applied. */
+    uint32_t number;
+};
+
+/* The selection rule of a bulk operation (queue/message/bulk.h). */
+struct record_bulk {
+    struct uuid first; /* The start of the id range, inclusive. */
+    struct uuid last;  /* The end of the id range, inclusive. */
+    uint32_t count;    /* The number of matching messages. */
+    /* Either BULK_STATE_DEAD, or one or both of BULK_STATE_WAITING and
+     * BULK_STATE_IN_FLIGHT. */
+    uint8_t states;
+    /* Matches dead letters with one of these reasons, as a bit mask of enum
+     * dead_reason. 0 matches any reason. */
+    uint8_t reasons;
+    bool is_redrive; /* True if the record type is REDRIVE. */
+    uint8_t removal; /* For PURGE, an enum removal_reason. */
+    /* Matches messages dead-lettered before this time. 0 matches any time. */
+    uint64_t before_ms;
+    struct slice key; /* The message key. An empty slice matches any key. */
+    /* For REDRIVE, the order number of the first requeued message. The others get
+     * consecutive numbers. */
+    uint64_t order;
+};
+
+enum task_kind {
+    /* Requeues the queue's dead letters. For a dedicated queue, they are in the separate
+     * queue NAME.dlq. */
+    TASK_REDRIVE,
+    TASK_MOVE, /* Moves waiting messages to another queue. */
+    /* Only for queues that have a subscription: */
+    TASK_REPLAY, /* Delivers archived messages again. */
+    /* Counts the messages that a replay would deliver, without delivering them. */
+    TASK_DRY_REPLAY,
+    /* Fills a new queue or topic with data that a client sends (broker/admin/import.h). */
+    TASK_IMPORT,
+    TASK_KINDS
+};
+
+enum task_state {
+    TASK_RUNNING,
+    TASK_FINISHED,
+    TASK_CANCELLED,
+    TASK_FAILED,
+};
+
+#define IMPORT_BOOKMARKS 13
+
+/* Says that an imported queue has received a missing topic's messages before `sequence`. */
+struct import_bookmark {
+    uint64_t topic; /* A hash of the topic's name and origin. */
+    uint64_t sequence;
+};
+
+/* The state with which an import positions subscriptions (broker/admin/import_position.h). */
+struct task_import {
+    /* For a topic, its origin (struct import_topic) and the time of its last imported message. */
+    uint64_t origin_ms;
+    uint64_t last_ms;
+    /* For a queue, `sequence` and `missed` of the first IMPORT_UNREAD frame that was skipped for the
+     * next subscription or replay in the stream. Both are 0 if none was skipped. */
+    uint64_t skipped_from;
+    uint64_t missed;
+    uint8_t bookmark_count;
+    struct import_bookmark bookmarks[IMPORT_BOOKMARKS];
+};
+
+/* The kinds of messages that a redrive or move can leave behind. */
+enum task_remainder {
+    REMAINING_WAITING,
+    REMAINING_IN_FLIGHT,
+    REMAINING_DEAD,
+    REMAINING_ARCHIVED, /* Not yet read from a topic's archive, before any filter. */
+    REMAINING_KINDS
+};
+
+/* A task, which is a background redrive, move or replay (queue/task.h). Log records,
+ * the replicated state and replies to clients all use this struct. */
+struct queue_task {
+    struct uuid id;
+    enum task_kind kind;
+    enum task_state state;
+    uint16_t failure; /* For TASK_FAILED, a code from rpc/error.h. Otherwise 0. */
+    uint32_t rate;    /* The maximum messages per second, or 0 for no limit. */
+    struct credential credential; /* The credential that started the task. */
+    uint64_t started_ms;
+    uint64_t ended_ms; /* 0 while the task is running. */
+    uint64_t moved;
+    /* How many of the moved messages were merged with a copy of the same topic message
+     * in their destination. */
+    uint64_t merged;
+    /* Set when the task ends. A move counts all that is still in its queue. A redrive
+     * counts the dead letters that it has selected but could not return. */
+    uint64_t remaining[REMAINING_KINDS];
+    /* The expected number of messages, for showing the task's progress.
+     *
+     * For a redrive or move, it is the number of dead letters or waiting messages at the
+     * start, ignoring the key and reason filters. For a replay, it is the number of
+     * messages in the archive segments to read, and equals `moved` once the replay has
+     * finished. */
+    uint64_t total;
+    /* The task selects only messages from before this time. A redrive compares the time
+     * of dead-lettering, a move the arrival time, and a replay the time at which the
+     * message was accepted. */
+    uint64_t before_ms;
+    /* For a replay, messages that were accepted before this time are skipped. */
+    uint64_t from_ms;
+    /* For a replay, the position reached in the topic's archive. For an import,
+     * cursor.position is the offset reached in the import stream (queue/import.h), and
+     * cursor.sequence is a hash that identifies that stream. */
+    struct cursor cursor;
+    uint64_t topic; /* For a replay, the queue number of the topic. Otherwise 0. */
+    /* `reasons` and `key` select messages by dead-letter reason and message key, as in
+     * struct record_bulk. */
+    uint8_t reasons;
+    uint8_t key_size;
+    uint8_t key[LIMIT_KEY_BYTES];
+    /* For TASK_REDRIVE, the maximum number of messages to move, or 0 for no limit. */
+    uint32_t max;
+    /* If has_text is set, a redrive selects only dead letters whose last failure reason
+     * from a consumer is `text`, which may be empty. */
+    bool has_text;
+    uint16_t text_size;
+    union {
+        uint8_t text[LIMIT_REASON_BYTES];
+        struct task_import import; /* For TASK_IMPORT. */
+    };
+    /* For TASK_MOVE, the target queue's number. If it is 0, each message moves back to
+     * the queue that dead-lettered it. */
+    uint64_t target;
+    /* The target's name for display, even after the queue is deleted. */
+    char target_name[LIMIT_QUEUE_NAME_BYTES + 1];
+};
+
+struct record_task_step {
+    struct uuid id;     /* The task id. */
+    struct slice moves; /* The encoded id and new order number of each moved message. */
+};
+
+enum stats_column {
+    STATS_MESSAGES,
+    STATS_PUBLISHERS,
+    STATS_SUBSCRIBERS,
+    STATS_SAVED_SESSIONS,
+    STATS_ADMINS,
+    STATS_IN_FLIGHT,
+    STATS_DEAD,
+    STATS_DELAYED,
+    STATS_DURABLE,
+    STATS_COLUMNS,
+};
+
+struct record_stats_row {
+    uint64_t at_secs;
+    uint64_t columns[STATS_COLUMNS];
+};
+
+/* The columns of a usage row count bytes: sent and received on the network, and
+ * written, read and in use in storage. */
+#define USAGE_COLUMNS 5
+struct record_usage_row {
+    uint64_t at_secs;
+    uint64_t columns[USAGE_COLUMNS];
+    uint8_t has_ipv4;
+};
+
+#endif

@@ -1,0 +1,69 @@
+/* Defines the snapshot format for snapshot_write.c and snapshot_read.c. Internal to
+ * src/queue. man/holdfast-files.5 has the byte tables. */
+#ifndef HF_QUEUE_SNAPSHOT_FORMAT_H
+#define HF_QUEUE_SNAPSHOT_FORMAT_H
+
+#include "base/limits.h"
+
+#include <stdint.h>
+
+#define SNAPSHOT_MAGIC       "HFQSTATE"
+#define SNAPSHOT_MAGIC_BYTES 8
+
+#define SNAPSHOT_HEADER_BYTES         48
+/* The size of a frame's header, which is a u8 type and the u32 size of the contents. */
+#define SNAPSHOT_FRAME_HEADER_BYTES   5
+#define SNAPSHOT_MESSAGE_HEADER_BYTES 80
+#define SNAPSHOT_FRAME_BYTES_MAX      (LIMIT_ENTRY_BYTES + 1024)
+
+/* The types of the frames that make up a snapshot. Frames appear in this order:
+ *
+ * 1. The access keys.
+ * 2. All other objects in any order, except that a queue precedes its objects and a session
+ *    precedes its messages. The frames with a queue's own fields (queue/snapshot/snapshot_write.h)
+ *    directly follow that queue. A message's history and delivery details follow that message.
+ * 3. The trailer. */
+enum snapshot_frame {
+    SNAPSHOT_QUEUE = 1,
+    SNAPSHOT_SESSION = 2,
+    SNAPSHOT_HISTORY = 3,
+    SNAPSHOT_MESSAGE = 4,
+    SNAPSHOT_TRAILER = 5,
+    SNAPSHOT_MSG_HISTORY = 7,
+    SNAPSHOT_PREVIOUS_LOGIN = 8,
+    SNAPSHOT_DELIVERY = 9,
+    SNAPSHOT_ACCESS = 10,
+    SNAPSHOT_DEDUP = 11,
+    SNAPSHOT_TASK = 12,
+    /* TOPIC and SEGMENT frames directly follow the frame of their topic. */
+    SNAPSHOT_TOPIC = 13,
+    SNAPSHOT_SEGMENT = 14,
+    SNAPSHOT_SUBSCRIPTION = 15,
+    /* A subscription's copy of a topic message, which shares most fields and its blob with a
+     * copy earlier in the snapshot. */
+    SNAPSHOT_COPY = 16,
+    /* An audit event or a notification. Those of one series are in order. */
+    SNAPSHOT_EVENT = 18,
+    /* What the notifications about a queue have already reported (struct notified).
+     * This frame follows the queue's previous credentials. */
+    SNAPSHOT_NOTIFIED = 19,
+    SNAPSHOT_BACKLOG = 20, /* The manifest entry of one backlog segment. */
+    /* A producer with its in-flight window. */
+    SNAPSHOT_PRODUCER = 21,
+    /* Contains the number that the next access key to be created will get. This frame
+     * precedes the access keys, and is omitted if no access key has ever existed. */
+    SNAPSHOT_NEXT_KEY = 22,
+    SNAPSHOT_DEDICATED = 24,   /* Marks the preceding queue as a dedicated queue. */
+    SNAPSHOT_DAILY_TASKS = 25, /* The daily counts of the preceding queue's tasks. */
+    SNAPSHOT_METADATA = 26, /* The tags and stored attributes of the preceding queue. */
+    SNAPSHOT_FENCE = 30,    /* The fence of the preceding queue. */
+};
+
+struct snapshot_counts {
+    uint64_t queues;
+    uint64_t sessions;
+    uint64_t blocks;
+    uint64_t messages;
+};
+
+#endif

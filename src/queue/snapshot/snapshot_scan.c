@@ -1,0 +1,102 @@
+/* Steps through the frames of a snapshot, and decodes only those that concern segments. */
+#include "queue/snapshot/snapshot_scan.h"
+
+#include "queue/backlog/backlog_internal.h"
+#include "queue/snapshot/snapshot_format.h"
+#include "queue/topic/subscription.h"
+#include "queue/task.h"
+
+/* Returns an upper bound for the size of the fields that the scanner decodes in a frame. */
+static size_t
+fields_max_bytes(uint8_t type)
+{
+    switch (type) {
+    case SNAPSHOT_BACKLOG:
+        return sizeof(struct backlog_segment);
+    case SNAPSHOT_QUEUE:
+        return 2 * sizeof(uint64_t);
+    case SNAPSHOT_SEGMENT:
+        return sizeof(struct archive_segment);
+    case SNAPSHOT_SUBSCRIPTION:
+        return sizeof(struct subscription_fields) + STORED_NAME_BYTES;
+    case SNAPSHOT_TASK:
+        return sizeof(struct queue_task);
+    default:
+        return 0;
+    }
+}
+
+/* Returns how many bytes from the start of the current frame the scanner must collect. */
+static size_t
+wanted_bytes(const struct bytes *frame)
+{
+    if (frame->size < SNAPSHOT_FRAME_HEADER_BYTES)
+        return SNAPSHOT_FRAME_HEADER_BYTES;
+    return SNAPSHOT_FRAME_HEADER_BYTES +
+           (size_t)min_u64(get_u32(frame->data + 1), fields_max_bytes(frame->data[0]));
+}
+
+/* The readers are those that topic_needed_from() considers. */
+static void
+scan_archive_frame(struct snapshot_scanner *scanner,
+                   uint8_t type,
+                   struct reader *r,
+                   void *ctx)
+{
+    if (type == SNAPSHOT_QUEUE) {
+        scanner->queue = queue_number_read(r);
+    } else if (type == SNAPSHOT_SEGMENT) {
+        struct archive_segment segment = snapshot_segment_get_fields(r);
+        if (!r->bad)
+            scanner->archive->segment_cb(ctx, scanner->queue, &segment);
+    } else if (type == SNAPSHOT_SUBSCRIPTION) {
+        struct subscription_fields fields;
+        uint64_t topic = queue_number_read(r);
+        subscription_decode(r, RECORD_SUBSCRIPTION_SEEK, &fields);
+        if (!r->bad && fields.position.is_behind)
+            scanner->archive->reader_cb(ctx, topic, fields.position.cursor.position);
+    } else if (type == SNAPSHOT_TASK) {
+        struct queue_task task;
+        task_decode(r, &task);
+        if (!r->bad && task.kind == TASK_REPLAY && task.state == TASK_RUNNING)
+            scanner->archive->reader_cb(ctx, task.topic, task.cursor.position);
+    }
+}
+
+void
+snapshot_scanner_feed(struct snapshot_scanner *scanner,
+                      struct slice chunk,
+                      void (*found_cb)(void *ctx, const struct backlog_segment *g),
+                      void *ctx)
+{
+    struct bytes *frame = &scanner->pending;
+    uint64_t start = scanner->offset;
+    uint64_t at;
+    scanner->offset += chunk.size;
+    /* Each iteration consumes at least one byte of the chunk. */
+    while ((at = SNAPSHOT_HEADER_BYTES + scanner->frame_at + frame->size) <
+           scanner->offset) {
+        size_t size = wanted_bytes(frame) - frame->size;
+        if (size > scanner->offset - at)
+            size = (size_t)(scanner->offset - at);
+        bytes_put(frame, chunk.data + (at - start), size);
+        if (frame->size < wanted_bytes(frame))
+            continue;
+        struct backlog_segment g;
+        struct reader r = reader_of(slice_of(frame->data, frame->size));
+        uint8_t type = read_u8(&r);
+        scanner->frame_at += SNAPSHOT_FRAME_HEADER_BYTES + (uint64_t)read_u32(&r);
+        if (type == SNAPSHOT_BACKLOG && snapshot_backlog_get_fields(&r, &g))
+            found_cb(ctx, &g);
+        else if (scanner->archive != NULL)
+            scan_archive_frame(scanner, type, &r, ctx);
+        bytes_clear(frame);
+    }
+}
+
+void
+snapshot_scanner_fini(struct snapshot_scanner *scanner)
+{
+    bytes_fini(&scanner->pending);
+    *scanner = (struct snapshot_scanner){0};
+}

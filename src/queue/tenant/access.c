@@ -1,0 +1,232 @@
+/* Stores access keys in a tree ordered by id, and encodes and decodes them. */
+#include "queue/tenant/access.h"
+
+#include "base/limits.h"
+#include "base/mem.h"
+#include "queue/record/record_check.h"
+#include "queue/tenant/tenant.h"
+#include "queue/undo_records.h"
+
+#include <assert.h>
+#include <string.h>
+
+static int
+compare_nodes(const struct tree_node *a, const struct tree_node *b)
+{
+    return slice_compare(CONTAINER_OF(a, struct stored_access, in_access)->fields.id,
+                         CONTAINER_OF(b, struct stored_access, in_access)->fields.id);
+}
+
+static int
+compare_key(const void *key, const struct tree_node *node)
+{
+    return slice_compare(
+        *(const struct slice *)key,
+        CONTAINER_OF(node, struct stored_access, in_access)->fields.id);
+}
+
+void
+access_init(struct state *s)
+{
+    tree_init(&s->access, compare_nodes);
+    map_init(&s->access_by_number);
+    s->next_key = KEY_FIRST;
+}
+
+void
+access_free(struct state *s, struct stored_access *access)
+{
+    if (access != NULL)
+        tenant_put(s, access->tenant);
+    mem_free_secret(access);
+}
+
+void
+access_fini(struct state *s)
+{
+    struct tree_node *node;
+    while ((node = tree_first(&s->access)) != NULL) {
+        tree_remove(&s->access, node);
+        access_free(s, CONTAINER_OF(node, struct stored_access, in_access));
+    }
+    map_fini(&s->access_by_number);
+}
+
+static struct stored_access *
+find(const struct state *s, struct slice id)
+{
+    struct tree_node *node = tree_find(&s->access, &id, compare_key);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct stored_access, in_access);
+}
+
+const struct stored_access *
+access_find(const struct state *s, struct slice id)
+{
+    return find(s, id);
+}
+
+static bool
+has_number(const void *key, const struct map_node *node)
+{
+    return CONTAINER_OF(node, struct stored_access, in_by_number)->fields.number ==
+           *(const uint32_t *)key;
+}
+
+/* Key numbers are consecutive and clients cannot choose them, so they are their own hash. */
+const struct stored_access *
+access_find_number(const struct state *s, uint32_t number)
+{
+    struct map_node *node = map_find(&s->access_by_number, number, &number, has_number);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct stored_access, in_by_number);
+}
+
+static struct slice
+copy_to(uint8_t **at, struct slice from)
+{
+    struct slice copy = slice_of(*at, from.size);
+    if (from.size > 0)
+        memcpy(*at, from.data, from.size);
+    *at += from.size;
+    return copy;
+}
+
+static struct stored_access *
+access_new(struct state *s, const struct record_access *fields, uint32_t number)
+{
+    size_t size = fields->id.size + fields->secrets[0].size + fields->secrets[1].size +
+                  fields->rules.size;
+    struct stored_access *access = mem_calloc(1, sizeof *access + size);
+    uint8_t *at = access->bytes;
+    access->fields = *fields;
+    access->fields.number = number;
+    access->fields.id = copy_to(&at, fields->id);
+    access->fields.secrets[0] = copy_to(&at, fields->secrets[0]);
+    access->fields.secrets[1] = copy_to(&at, fields->secrets[1]);
+    access->fields.rules = copy_to(&at, fields->rules);
+    access->tenant = tenant_acquire(s, fields->id);
+    return access;
+}
+
+/* Removes the key `old` from the replicated state and inserts the key `now`. Either may
+ * be NULL. */
+static void
+access_replace(struct state *s, struct stored_access *old, struct stored_access *now)
+{
+    if (old != NULL) {
+        tree_remove(&s->access, &old->in_access);
+        map_remove(&s->access_by_number, &old->in_by_number);
+        old->tenant->key = NULL;
+        old->tenant->quotas = (struct quotas){.is_exempt = false};
+    }
+    if (now != NULL) {
+        tree_insert(&s->access, &now->in_access);
+        map_insert(&s->access_by_number, &now->in_by_number, now->fields.number);
+        now->tenant->key = now;
+        now->tenant->quotas = now->fields.quotas;
+    }
+    s->access_version++;
+}
+
+void
+access_undo(struct state *s, struct stored_access *old, struct stored_access *now)
+{
+    access_replace(s, now, old);
+    if (old == NULL)
+        s->next_key--;
+    access_free(s, now);
+}
+
+static void
+change(struct state *s, struct stored_access *old, struct stored_access *now)
+{
+    struct undo_record *undo = undo_log_add(s, UNDO_ACCESS);
+    access_replace(s, old, now);
+    if (undo == NULL) {
+        access_free(s, old);
+        return;
+    }
+    undo->access.old = old;
+    undo->access.now = now;
+}
+
+void
+access_set(struct state *s, const struct record_access *fields)
+{
+    struct stored_access *old = find(s, fields->id);
+    assert((old != NULL || s->access.count < LIMIT_ACCESS_KEYS) &&
+           "a snapshot cannot hold more access keys");
+    change(s, old,
+           access_new(s, fields, old != NULL ? old->fields.number : s->next_key++));
+}
+
+void
+access_load(struct state *s, const struct record_access *fields)
+{
+    access_replace(s, NULL, access_new(s, fields, fields->number));
+}
+
+void
+access_delete(struct state *s, struct slice id)
+{
+    struct stored_access *old = find(s, id);
+    assert(old != NULL && "the record deletes an unknown access key");
+    change(s, old, NULL);
+}
+
+void
+access_id_encode(struct bytes *out, struct slice id)
+{
+    bytes_put_u8(out, (uint8_t)id.size);
+    bytes_put_slice(out, id);
+}
+
+void
+access_id_decode(struct reader *r, struct slice *ret_id)
+{
+    uint8_t size = read_u8(r);
+    *ret_id = read_slice(r, size);
+}
+
+void
+access_encode(struct bytes *out, const struct record_access *fields)
+{
+    assert(record_access_is_valid(fields));
+    access_id_encode(out, fields->id);
+    for (int i = 0; i < 2; i++) {
+        bytes_put_u8(out, (uint8_t)fields->secrets[i].size);
+        bytes_put_slice(out, fields->secrets[i]);
+    }
+    bytes_put_u64(out, fields->until_ms);
+    bytes_put_u32(out, fields->generation);
+    bytes_put_u16(out, (uint16_t)fields->rules.size);
+    bytes_put_slice(out, fields->rules);
+    bytes_put_u8(out, fields->quotas.is_exempt);
+    bytes_put_u16(out, fields->quotas.explicit_mask);
+    for (unsigned id = 0; id < QUOTA_COUNT; id++)
+        if (quota_get(&fields->quotas, id) != QUOTA_AUTO)
+            bytes_put_u64(out, fields->quotas.values[id]);
+}
+
+void
+access_decode(struct reader *r, struct record_access *ret_fields)
+{
+    access_id_decode(r, &ret_fields->id);
+    for (int i = 0; i < 2; i++) {
+        uint8_t size = read_u8(r);
+        ret_fields->secrets[i] = read_slice(r, size);
+    }
+    ret_fields->until_ms = read_u64(r);
+    ret_fields->generation = read_u32(r);
+    uint16_t size = read_u16(r);
+    ret_fields->rules = read_slice(r, size);
+    ret_fields->number = KEY_NONE;
+    uint8_t is_exempt = read_u8(r);
+    r->bad |= is_exempt > 1;
+    ret_fields->quotas =
+        (struct quotas){.is_exempt = is_exempt == 1, .explicit_mask = read_u16(r)};
+    for (unsigned id = 0; id < QUOTA_COUNT; id++)
+        if (quota_get(&ret_fields->quotas, id) != QUOTA_AUTO)
+            ret_fields->quotas.values[id] = read_u64(r);
+    if (!record_access_is_valid(ret_fields))
+        r->bad = true;
+}

@@ -1,0 +1,52 @@
+/* Defines queue credentials as they are stored and replicated. record.c encodes and
+ * decodes them. src/auth computes the hashes. */
+#ifndef HF_QUEUE_LOGIN_H
+#define HF_QUEUE_LOGIN_H
+
+#include "queue/tenant/credential.h"
+
+enum login_role { ROLE_PUBLISHER, ROLE_SUBSCRIBER, ROLE_ADMIN, ROLE_COUNT };
+
+#define LOGIN_SALT_BYTES 16
+#define LOGIN_HASH_BYTES 32
+
+/* A username with the salted hash of its password. */
+struct login_secret {
+    uint8_t username_size;
+    char username[128];
+    uint8_t salt[LOGIN_SALT_BYTES];
+    uint8_t hash[LOGIN_HASH_BYTES];
+    /* How often the role's password was rotated with --close. Each such rotation revokes
+     * all earlier logins (queue/tenant/credential.h). */
+    uint32_t revocations;
+};
+
+/* Replaced credentials that remain valid for a grace period. */
+struct previous_login {
+    struct login_secret login;
+    /* The expiry in cluster time, or 0 if there are no previous credentials. */
+    uint64_t until_ms;
+};
+
+/* Returns the credential.generation of a client that logs in with this password now. */
+static inline uint32_t
+login_generation(const struct login_secret *login)
+{
+    return login->revocations + 1;
+}
+
+/* Returns true if `credential` is still valid, and false if a password rotation with
+ * --close has revoked it. `credential` must come from a login to the queue and role to
+ * which `login` belongs. */
+static inline bool
+login_accepts(const struct login_secret *login, struct credential credential)
+{
+    return credential.generation == login_generation(login);
+}
+
+/* Appends credentials in the encoding that records and snapshots share. */
+void login_secret_encode(struct bytes *out, const struct login_secret *login);
+/* Decodes credentials. Sets r->bad if the input is malformed. */
+void login_secret_decode(struct reader *r, struct login_secret *ret_login);
+
+#endif

@@ -1,0 +1,672 @@
+/* Stores, finds and encodes subscriptions. queue/topic/subscription_copy.c copies messages to their
+ * queues.
+ *
+ * Each subscription is in two indexes: its topic's array, which a publish traverses, and the
+ * state's tree, which finds the subscriptions of a queue name. */
+#include "queue/topic/subscription.h"
+
+#include "base/mem.h"
+#include "base/minmax.h"
+#include "base/reserved_name.h"
+#include "queue/snapshot/digest.h"
+#include "queue/events.h"
+#include "queue/record/record_check.h"
+#include "queue/snapshot/snapshot_write.h"
+#include "queue/task.h"
+#include "queue/tenant/tenant.h"
+#include "queue/topic/topic.h"
+#include "queue/undo_records.h"
+
+#include <assert.h>
+#include <string.h>
+
+/* --- Lookups --- */
+
+static struct subscription *
+subscription_of(const struct tree_node *node)
+{
+    return node == NULL ? NULL : CONTAINER_OF(node, struct subscription, in_state);
+}
+
+static int
+compare_name(const void *key, const struct tree_node *node)
+{
+    return slice_compare(
+        *(const struct slice *)key,
+        CONTAINER_OF(node, struct subscription, in_state)->fields.queue);
+}
+
+static int
+compare_nodes(const struct tree_node *x, const struct tree_node *y)
+{
+    const struct subscription *a = CONTAINER_OF(x, struct subscription, in_state);
+    const struct subscription *b = CONTAINER_OF(y, struct subscription, in_state);
+    int order = slice_compare(a->fields.queue, b->fields.queue);
+    return order != 0 ? order
+                      : (a->topic->number > b->topic->number) -
+                            (a->topic->number < b->topic->number);
+}
+
+uint32_t
+topic_subscription_from(const struct topic *t, struct slice queue, bool strictly)
+{
+    uint32_t low = 0;
+    uint32_t high = t->subscription_count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        int order = slice_compare(t->subscriptions[middle]->fields.queue, queue);
+        if (order < 0 || (order == 0 && strictly))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+struct subscription *
+subscription_find(const struct queue *topic, struct slice queue)
+{
+    const struct topic *t = topic == NULL ? NULL : topic->topic;
+    if (t == NULL)
+        return NULL;
+    uint32_t at = topic_subscription_from(t, queue, false);
+    return at < t->subscription_count &&
+                   slice_equal(t->subscriptions[at]->fields.queue, queue)
+               ? t->subscriptions[at]
+               : NULL;
+}
+
+struct subscription *
+subscription_find_id(const struct queue *topic, const struct uuid *id)
+{
+    const struct topic *t = topic == NULL ? NULL : topic->topic;
+    for (uint32_t i = 0; t != NULL && i < t->subscription_count; i++)
+        if (uuid_compare(&t->subscriptions[i]->fields.id, id) == 0)
+            return t->subscriptions[i];
+    return NULL;
+}
+
+struct subscription *
+subscription_first_of(const struct state *s, struct slice queue)
+{
+    struct subscription *sub =
+        subscription_of(tree_lower(&s->subscriptions, &queue, false, compare_name));
+    return sub != NULL && slice_equal(sub->fields.queue, queue) ? sub : NULL;
+}
+
+struct subscription *
+subscription_next_of(const struct subscription *sub)
+{
+    struct subscription *next = subscription_of(tree_next(&sub->in_state));
+    return next != NULL && slice_equal(next->fields.queue, sub->fields.queue) ? next
+                                                                              : NULL;
+}
+
+struct subscription *
+queue_only_subscription(const struct state *s, const struct queue *q)
+{
+    return q->subscription_count == 1
+               ? subscription_first_of(s, slice_from_text(q->name))
+               : NULL;
+}
+
+struct subscription *
+subscription_of_task(const struct state *s,
+                     const struct queue *q,
+                     const struct queue_task *task)
+{
+    return subscription_find(state_queue(s, task->topic), slice_from_text(q->name));
+}
+
+bool
+queue_is_suspended(const struct state *s, const struct queue *q)
+{
+    const struct subscription *sub = subscription_first_of(s, slice_from_text(q->name));
+    while (sub != NULL && sub->fields.position.is_paused)
+        sub = subscription_next_of(sub);
+    return q->is_dedicated && q->subscription_count > 0 && sub == NULL;
+}
+
+struct queue *
+queue_of_dlq(const struct state *s, const struct queue *q)
+{
+    const char *suffix = strrchr(q->name, '.');
+    struct queue *owner =
+        suffix == NULL
+            ? NULL
+            : state_queue_by_name(s, slice_of(q->name, (size_t)(suffix - q->name)));
+    return owner != NULL && owner->is_dedicated && queue_dead_target(s, owner) == q
+               ? owner
+               : NULL;
+}
+
+const struct predicate *
+subscription_predicate(struct subscription *sub)
+{
+    if (!sub->is_compiled)
+        sub->predicate = predicate_compile(sub->fields.options.language,
+                                           sub->fields.options.filter, NULL);
+    sub->is_compiled = true;
+    return sub->predicate;
+}
+
+uint64_t
+subscription_lag(const struct subscription *sub)
+{
+    const struct subscription_position *position = &sub->fields.position;
+    return position->is_behind
+               ? sub->topic->topic->end.sequence - position->cursor.sequence
+               : 0;
+}
+
+uint64_t
+queue_lag(const struct state *s, const struct queue *q)
+{
+    uint64_t lag = 0;
+    for (uint32_t i = 0; q->topic != NULL && i < q->topic->subscription_count; i++)
+        lag += subscription_lag(q->topic->subscriptions[i]);
+    if (q->subscription_count == 0)
+        return lag;
+    const struct subscription *sub = subscription_first_of(s, slice_from_text(q->name));
+    for (; sub != NULL; sub = subscription_next_of(sub))
+        lag += subscription_lag(sub);
+    return lag;
+}
+
+uint64_t
+topic_needed_from(const struct topic *t)
+{
+    uint64_t from = TOPIC_NOT_NEEDED;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct subscription *sub = t->subscriptions[i];
+        const struct queue_task *replay =
+            sub->queue == NULL ? NULL : task_running(sub->queue, TASK_REPLAY);
+        if (sub->fields.position.is_behind)
+            from = min_u64(from, sub->fields.position.cursor.position);
+        if (replay != NULL && replay->topic == sub->topic->number)
+            from = min_u64(from, replay->cursor.position);
+    }
+    if (from >= t->end.position)
+        return from == TOPIC_NOT_NEEDED ? from : t->end.position;
+    const struct archive_segment *segment = topic_segment_at(t, from);
+    /* No segment contains `from` if the topic's retention limits have already dropped
+     * that part of the archive. */
+    return segment != NULL ? segment->start.position : topic_seek(t, 0).position;
+}
+
+const char *
+subscription_state_name(const struct subscription *sub)
+{
+    const struct subscription_position *position = &sub->fields.position;
+    if (position->is_suspended)
+        return "suspended";
+    return position->is_paused ? "paused" : position->is_behind ? "behind" : "live";
+}
+
+const char *
+delivery_form_name(enum delivery_form form)
+{
+    static const char *const names[FORM_COUNT] = {
+        [FORM_NATIVE] = "native", [FORM_RAW] = "raw", [FORM_SNS] = "sns"};
+    return names[form];
+}
+
+/* --- Index maintenance --- */
+
+/* Copies `text` and a zero byte to *at, advances *at, and returns the copy. */
+static struct slice
+copy_text(char **at, struct slice text)
+{
+    struct slice copy = slice_of(*at, text.size);
+    if (text.size > 0)
+        memcpy(*at, text.data, text.size);
+    *at += text.size + 1;
+    return copy;
+}
+
+static struct subscription *
+subscription_new(struct state *s,
+                 struct queue *topic,
+                 const struct subscription_fields *fields)
+{
+    const struct subscription_options *options = &fields->options;
+    size_t texts_bytes = fields->queue.size + fields->owner.size +
+                         options->filter.size + options->fallback.size +
+                         options->notes.size + fields->grantor.size + 6;
+    struct subscription *sub = mem_calloc(1, sizeof *sub + texts_bytes);
+    char *at = sub->texts;
+    sub->topic = topic;
+    sub->snapshot_generation = s->snapshot_generation;
+    sub->fields = *fields;
+    sub->fields.queue = copy_text(&at, fields->queue);
+    sub->fields.owner = copy_text(&at, fields->owner);
+    sub->fields.grantor = copy_text(&at, fields->grantor);
+    sub->fields.options.filter = copy_text(&at, options->filter);
+    sub->fields.options.fallback = copy_text(&at, options->fallback);
+    sub->fields.options.notes = copy_text(&at, options->notes);
+    if (fields->owner.size > 0)
+        sub->tenant = tenant_acquire(s, fields->owner);
+    return sub;
+}
+
+void
+subscription_free(struct state *s, struct subscription *sub)
+{
+    if (sub == NULL)
+        return;
+    predicate_free(sub->predicate);
+    tenant_put(s, sub->tenant);
+    mem_free(sub);
+}
+
+/* Adds the subscription to the counters if sign is 1. If sign is UINT64_MAX, the unsigned
+ * arithmetic subtracts it. */
+static void
+add_counts(struct state *s, const struct subscription *sub, uint64_t sign)
+{
+    s->subscriptions_bytes += sign * sub->fields.cost_bytes;
+    if (name_is_subscriber(sub->fields.queue))
+        s->subscriber_count += (uint32_t)sign;
+    account_add(&s->accounts, sub->fields.account, ACCOUNT_SUBSCRIPTIONS,
+                sign * sub->fields.cost_bytes);
+    if (sub->tenant != NULL)
+        sub->tenant->usage[QUOTA_QUEUES] += sign;
+    if (sub->queue != NULL)
+        sub->queue->subscription_count += (uint32_t)sign;
+}
+
+static struct queue *
+find_queue(const struct state *s, struct slice name)
+{
+    struct queue *q = state_queue_by_name(s, name);
+    return q != NULL && q->topic == NULL ? q : NULL;
+}
+
+/* Gives the topic's arrays room for twice its subscriptions. */
+static void
+resize_subscriptions(struct topic *t)
+{
+    t->subscription_capacity =
+        t->subscription_count < 2 ? 4 : 2 * t->subscription_count;
+    t->subscriptions = mem_realloc(t->subscriptions, t->subscription_capacity *
+                                                         sizeof(struct subscription *));
+    t->filter_slots = mem_realloc(t->filter_slots,
+                                  t->subscription_capacity * sizeof *t->filter_slots);
+}
+
+static void
+link_subscription(struct state *s, struct subscription *sub)
+{
+    struct topic *t = sub->topic->topic;
+    uint32_t at = topic_subscription_from(t, sub->fields.queue, false);
+    if (t->subscription_count == t->subscription_capacity)
+        resize_subscriptions(t);
+    memmove(t->filter_slots + at + 1, t->filter_slots + at,
+            (t->subscription_count - at) * sizeof *t->filter_slots);
+    t->filter_slots[at] = sub->fields.options.language == FILTER_NONE
+                              ? TOPIC_UNFILTERED
+                              : sub->fields.slot;
+    memmove(t->subscriptions + at + 1, t->subscriptions + at,
+            (t->subscription_count++ - at) * sizeof(struct subscription *));
+    t->subscriptions[at] = sub;
+    sub->in_state = (struct tree_node){0};
+    tree_insert(&s->subscriptions, &sub->in_state);
+    sub->queue = find_queue(s, sub->fields.queue);
+    add_counts(s, sub, 1);
+}
+
+static void
+unlink_subscription(struct state *s, struct subscription *sub)
+{
+    struct topic *t = sub->topic->topic;
+    uint32_t at = topic_subscription_from(t, sub->fields.queue, false);
+    memmove(t->subscriptions + at, t->subscriptions + at + 1,
+            (--t->subscription_count - at) * sizeof(struct subscription *));
+    memmove(t->filter_slots + at, t->filter_slots + at + 1,
+            (t->subscription_count - at) * sizeof *t->filter_slots);
+    if (t->subscription_count < t->subscription_capacity / 8)
+        resize_subscriptions(t);
+    tree_remove(&s->subscriptions, &sub->in_state);
+    add_counts(s, sub, UINT64_MAX);
+}
+
+void
+subscriptions_init(struct state *s)
+{
+    tree_init(&s->subscriptions, compare_nodes);
+}
+
+void
+subscriptions_fini(struct state *s)
+{
+    struct subscription *sub;
+    while ((sub = subscription_of(tree_last(&s->subscriptions))) != NULL) {
+        unlink_subscription(s, sub);
+        subscription_free(s, sub);
+    }
+}
+
+void
+subscriptions_connect(struct state *s, struct queue *q, bool is_present)
+{
+    struct subscription *sub = subscription_first_of(s, slice_from_text(q->name));
+    is_present = is_present && q->topic == NULL;
+    q->subscription_count = 0;
+    for (; sub != NULL; sub = subscription_next_of(sub)) {
+        sub->queue = is_present ? q : NULL;
+        q->subscription_count += is_present;
+    }
+}
+
+/* --- State operations --- */
+
+static bool
+position_fits(const struct topic *t, const struct subscription_position *position)
+{
+    return position->cursor.position <= t->end.position &&
+           position->cursor.sequence <= t->end.sequence &&
+           position->rewind.origin.position <= t->end.position &&
+           position->rewind.origin.sequence <= t->end.sequence;
+}
+
+/* Returns true if the fields are consistent with the topic and its other subscriptions. */
+static bool
+fits(const struct queue *topic, const struct subscription_fields *fields)
+{
+    const struct topic *t = topic->topic;
+    if (t == NULL)
+        return false;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        const struct subscription_fields *other = &t->subscriptions[i]->fields;
+        if (other->slot == fields->slot && !slice_equal(other->queue, fields->queue))
+            return false;
+    }
+    return position_fits(t, &fields->position);
+}
+
+/* Replaces the subscription `old` with `now`. Either may be NULL. */
+static void
+replace(struct state *s, struct subscription *old, struct subscription *now)
+{
+    if (s->snapshot != NULL && old != NULL)
+        snapshot_touch_subscription(s->snapshot, old);
+    if (old != NULL)
+        unlink_subscription(s, old);
+    if (now != NULL)
+        link_subscription(s, now);
+    struct undo_record *undo = undo_log_add(s, UNDO_SUBSCRIPTION);
+    if (undo == NULL) {
+        subscription_free(s, old);
+        return;
+    }
+    undo->subscription.old = old;
+    undo->subscription.now = now;
+}
+
+void
+subscription_undo(struct state *s, const struct undo_record *undo)
+{
+    if (undo->subscription.now != NULL)
+        unlink_subscription(s, undo->subscription.now);
+    subscription_free(s, undo->subscription.now);
+    if (undo->subscription.old != NULL)
+        link_subscription(s, undo->subscription.old);
+}
+
+struct subscription *
+subscription_set(struct state *s,
+                 struct queue *topic,
+                 const struct subscription_fields *fields)
+{
+    assert(fits(topic, fields) && "the record has an invalid topic, slot or cursor");
+    struct subscription *sub = subscription_new(s, topic, fields);
+    replace(s, subscription_find(topic, fields->queue), sub);
+    return sub;
+}
+
+void
+subscription_delete(struct state *s, struct subscription *sub)
+{
+    assert(sub != NULL && "the record deletes an unknown subscription");
+    replace(s, sub, NULL);
+}
+
+void
+subscription_seek(struct state *s,
+                  struct subscription *sub,
+                  const struct subscription_position *position)
+{
+    assert(sub != NULL && position_fits(sub->topic->topic, position) &&
+           "the record has an unknown subscription or an invalid cursor");
+    if (s->snapshot != NULL)
+        snapshot_touch_subscription(s->snapshot, sub);
+    struct undo_record *undo = undo_log_add(s, UNDO_POSITION);
+    if (undo != NULL) {
+        undo->position.position = &sub->fields.position;
+        undo->position.old = sub->fields.position;
+    }
+    if (sub->queue != NULL && position->missed > sub->fields.position.missed)
+        events_count_missed(s, sub->queue,
+                            position->missed - sub->fields.position.missed);
+    sub->fields.position = *position;
+}
+
+void
+subscriptions_release(struct state *s, struct queue *q)
+{
+    struct topic *t = q->topic;
+    while (t != NULL && t->subscription_count > 0)
+        subscription_delete(s, t->subscriptions[t->subscription_count - 1]);
+    struct subscription *next =
+        q->subscription_count == 0 ? NULL
+                                   : subscription_first_of(s, slice_from_text(q->name));
+    while (next != NULL) {
+        struct subscription *sub = next;
+        struct subscription_position position = sub->fields.position;
+        next = subscription_next_of(sub);
+        if (!sub->fields.options.outlives_queue) {
+            subscription_delete(s, sub);
+        } else if (position.is_behind && !position.is_paused) {
+            /* Skip the archived messages that the subscription has not yet read. They were meant
+             * for the deleted queue, and a later queue with the same name must not receive them. */
+            position.is_behind = false;
+            subscription_seek(s, sub, &position);
+        }
+    }
+}
+
+/* This needs no undo record. The same log entry creates the queue, so a rollback removes it
+ * entirely. */
+void
+queue_dedicate(struct queue *q)
+{
+    assert(q->topic == NULL && q->counts.messages == 0 &&
+           "only a new queue can become a dedicated queue");
+    q->is_dedicated = true;
+}
+
+const char *
+subscriptions_find_fault(const struct state *s)
+{
+    uint64_t in_topics = 0;
+    uint64_t connected = 0;
+    uint64_t subscribers = 0;
+    uint64_t cost_bytes = 0;
+    for (struct tree_node *n = tree_first(&s->subscriptions); n != NULL;
+         n = tree_next(n)) {
+        const struct subscription *sub = subscription_of(n);
+        if (sub->topic->is_deleted ||
+            subscription_find(sub->topic, sub->fields.queue) != sub)
+            return "a subscription is missing from its topic";
+        if (sub->queue != find_queue(s, sub->fields.queue))
+            return "a subscription is not connected to the queue that it names";
+        if (!position_fits(sub->topic->topic, &sub->fields.position))
+            return "a subscription's cursor is beyond the end of its topic";
+        connected += sub->queue != NULL;
+        subscribers += name_is_subscriber(sub->fields.queue);
+        cost_bytes += sub->fields.cost_bytes;
+    }
+    LIST_FOREACH (node, &s->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        in_topics += q->topic == NULL ? 0 : q->topic->subscription_count;
+        connected -= q->subscription_count;
+    }
+    return in_topics == s->subscriptions.count && connected == 0 &&
+                   subscribers == s->subscriber_count &&
+                   cost_bytes == s->subscriptions_bytes
+               ? NULL
+               : "the counters of the subscriptions are wrong";
+}
+
+/* --- Encoding --- */
+
+static void
+put_text(struct bytes *out, struct slice text)
+{
+    bytes_put_varint(out, text.size);
+    bytes_put_slice(out, text);
+}
+
+static struct slice
+get_text(struct reader *r)
+{
+    return read_slice(r, read_varint(r));
+}
+
+enum { REWIND_IS_SET = 1, REWIND_HAS_ENDED = 2, REWIND_HAS_GAP = 4 };
+
+static void
+put_rewind(struct bytes *out, const struct subscription_rewind *rewind)
+{
+    bytes_put_u8(out, (uint8_t)(rewind->is_set * REWIND_IS_SET +
+                                rewind->has_ended * REWIND_HAS_ENDED +
+                                rewind->has_gap * REWIND_HAS_GAP));
+    if (!rewind->is_set)
+        return;
+    cursor_encode(out, rewind->origin);
+    bytes_put_u64(out, rewind->until_ms);
+}
+
+static void
+get_rewind(struct reader *r, struct subscription_rewind *rewind)
+{
+    uint8_t flags = read_u8(r);
+    if (flags == 0)
+        return;
+    if ((flags & ~(REWIND_HAS_ENDED | REWIND_HAS_GAP)) != REWIND_IS_SET)
+        r->bad = true;
+    rewind->is_set = true;
+    rewind->has_ended = (flags & REWIND_HAS_ENDED) != 0;
+    rewind->has_gap = (flags & REWIND_HAS_GAP) != 0;
+    rewind->origin = cursor_decode(r);
+    rewind->until_ms = read_u64(r);
+}
+
+void
+subscription_encode(struct bytes *out,
+                    enum record_type type,
+                    const struct subscription_fields *fields)
+{
+    const struct subscription_position *position = &fields->position;
+    const struct subscription_options *options = &fields->options;
+    put_text(out, fields->queue);
+    if (type == RECORD_SUBSCRIPTION_DELETE)
+        return;
+    bytes_put_u8(out, (uint8_t)(position->is_behind + position->is_paused +
+                                position->is_suspended));
+    cursor_encode(out, position->cursor);
+    bytes_put_u64(out, position->from_ms);
+    bytes_put_u64(out, position->missed);
+    put_rewind(out, &position->rewind);
+    if (type == RECORD_SUBSCRIPTION_SEEK)
+        return;
+    bytes_put(out, fields->id.b, UUID_SIZE);
+    bytes_put_u16(out, fields->slot);
+    bytes_put_u64(out, fields->account);
+    bytes_put_u32(out, fields->cost_bytes);
+    bytes_put_u8(out, options->form);
+    bytes_put_u8(out, options->language);
+    bytes_put_u8(out, options->outlives_queue);
+    put_text(out, fields->owner);
+    put_text(out, options->filter);
+    put_text(out, options->fallback);
+    put_text(out, options->notes);
+    put_text(out, fields->grantor);
+}
+
+static void
+get_position(struct reader *r, struct subscription_position *position)
+{
+    uint8_t state = read_u8(r);
+    position->is_behind = state >= 1;
+    position->is_paused = state >= 2;
+    position->is_suspended = state == 3;
+    position->cursor = cursor_decode(r);
+    position->from_ms = read_u64(r);
+    position->missed = read_u64(r);
+    get_rewind(r, &position->rewind);
+    if (state > 3)
+        r->bad = true;
+}
+
+static void
+get_definition(struct reader *r, struct subscription_fields *fields)
+{
+    struct subscription_options *options = &fields->options;
+    read_copy(r, fields->id.b, UUID_SIZE);
+    fields->slot = read_u16(r);
+    fields->account = read_u64(r);
+    fields->cost_bytes = read_u32(r);
+    options->form = read_u8(r);
+    options->language = read_u8(r);
+    uint8_t outlives_queue = read_u8(r);
+    options->outlives_queue = outlives_queue != 0;
+    fields->owner = get_text(r);
+    options->filter = get_text(r);
+    options->fallback = get_text(r);
+    options->notes = get_text(r);
+    fields->grantor = get_text(r);
+    if (outlives_queue > 1)
+        r->bad = true;
+}
+
+void
+subscription_decode(struct reader *r,
+                    enum record_type type,
+                    struct subscription_fields *ret_fields)
+{
+    *ret_fields = (struct subscription_fields){.queue = get_text(r)};
+    if (type != RECORD_SUBSCRIPTION_DELETE)
+        get_position(r, &ret_fields->position);
+    if (type == RECORD_SUBSCRIPTION_SET)
+        get_definition(r, ret_fields);
+}
+
+void
+snapshot_subscription_put(struct bytes *out, const struct subscription *sub)
+{
+    queue_number_put(out, sub->topic->number);
+    subscription_encode(out, RECORD_SUBSCRIPTION_SET, &sub->fields);
+}
+
+enum status
+snapshot_subscription_get(struct state *s, struct queue *topic, struct reader *r)
+{
+    struct subscription_fields fields;
+    subscription_decode(r, RECORD_SUBSCRIPTION_SET, &fields);
+    if (!reader_done(r) ||
+        !record_subscription_is_valid(RECORD_SUBSCRIPTION_SET, &fields) ||
+        topic == NULL || !fits(topic, &fields) ||
+        subscription_find(topic, fields.queue) != NULL)
+        return ST_CORRUPT;
+    (void)subscription_set(s, topic, &fields);
+    return ST_OK;
+}
+
+uint64_t
+digest_subscription(const struct subscription *sub)
+{
+    struct bytes all = {0};
+    snapshot_subscription_put(&all, sub);
+    return digest_mix_and_free(DIGEST_SEED, &all);
+}

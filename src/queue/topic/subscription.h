@@ -1,0 +1,246 @@
+/* Implements subscriptions. A subscription binds a queue to a topic, and the pair identifies it.
+ * It has a filter, a delivery form and a position in the topic's archive. A queue can have
+ * subscriptions to many topics, and can also receive messages directly (decision 119).
+ *
+ *             full or paused
+ *    live ─────────────────────────► behind ──┐ FEED: adds archived messages
+ *      ▲                               │  ▲───┘ and advances the cursor
+ *      └───────────────────────────────┘
+ *        the cursor reaches the end of the topic
+ *
+ * A live subscription receives messages from the topic's PUBLISH records. A
+ * subscription that is behind ignores those records, so that new messages do not
+ * overtake its backlog. The leader logs both transitions as SUBSCRIPTION_SEEK records.
+ *
+ * A replay (queue/task.h) has its own cursor and also uses FEED records. A FEED record
+ * contains the messages, so applying it never reads the archive.
+ *
+ * A subscription refers to its queue by name. Deleting the queue deletes the subscription unless
+ * outlives_queue is set. While the queue is missing, a matching message goes to the subscription's
+ * fallback queue, or is counted as missed. Deleting a topic deletes its subscriptions.
+ *
+ * A dedicated queue is one that was created together with its first subscription. Its dead
+ * letters wait in a queue of its own, NAME.dlq. Its messages are never paged out, because its
+ * backlog waits in the topic's archive (broker/topic/subscription_budget.h). */
+#ifndef HF_QUEUE_SUBSCRIPTION_H
+#define HF_QUEUE_SUBSCRIPTION_H
+
+#include "base/reserved_name.h"
+#include "filter/predicate.h"
+#include "queue/topic/envelope.h"
+#include "queue/state.h"
+#include "queue/topic/topic.h"
+
+/* The memory that is charged for a subscription in addition to its texts and its compiled
+ * filter. */
+#define SUBSCRIPTION_COST_BYTES 1024
+
+/* A SUBSCRIPTION_SET record replaces the whole object, so a pointer to a subscription is valid
+ * only until the next change of its options. */
+struct subscription {
+    struct queue
+        *queue; /* The queue that receives the messages, or NULL if it is missing. */
+    /* Leader only. The compiled filter, or NULL if subscription_predicate() has not yet
+     * compiled it. The subscription owns a reference. */
+    struct predicate *predicate;
+    bool is_compiled;
+    /* The slices point into `texts`, where a zero byte follows each of them. */
+    struct subscription_fields fields;
+    struct queue *topic;
+    struct tenant *tenant;        /* A reference to fields.owner, or NULL. */
+    struct tree_node in_state;    /* The node in state->subscriptions. */
+    uint32_t snapshot_generation; /* See message.snapshot_generation. */
+    char texts[];
+};
+
+/* --- Lookups. A topic lists its subscriptions in topic->subscriptions --- */
+
+/* Returns the name of the subscription's queue, also if that queue is missing. */
+static inline const char *
+subscription_queue_name(const struct subscription *sub)
+{
+    return (const char *)sub->fields.queue.data;
+}
+
+/* Returns the index in t->subscriptions of the first subscription whose queue name sorts at or
+ * after `queue`, or t->subscription_count if there is none. If `strictly` is true, skips an exact
+ * match. */
+uint32_t
+topic_subscription_from(const struct topic *t, struct slice queue, bool strictly);
+/* Returns the subscription of the named queue to the topic, or NULL. `topic` may be NULL. */
+struct subscription *subscription_find(const struct queue *topic, struct slice queue);
+/* Returns the topic's subscription with this id, or NULL. O(subscriptions of the topic). */
+struct subscription *subscription_find_id(const struct queue *topic,
+                                          const struct uuid *id);
+/* Returns the first subscription of the named queue, or NULL. The queue need not exist. */
+struct subscription *subscription_first_of(const struct state *s, struct slice queue);
+/* Returns the next subscription of the same queue, in order of topic number, or NULL. */
+struct subscription *subscription_next_of(const struct subscription *sub);
+/* Returns the subscription of q if q has exactly one, and otherwise NULL. */
+struct subscription *queue_only_subscription(const struct state *s,
+                                             const struct queue *q);
+/* Returns the subscription through which `task` replays archived messages to q. Returns NULL if the
+ * task is not a replay or the subscription was deleted. */
+struct subscription *subscription_of_task(const struct state *s,
+                                          const struct queue *q,
+                                          const struct queue_task *task);
+/* Returns true if q is a dedicated queue that has subscriptions, all of which are paused. Such a
+ * queue may not run tasks. */
+bool queue_is_suspended(const struct state *s, const struct queue *q);
+/* Returns the total subscription_lag() of the subscriptions of the queue or topic q. */
+uint64_t queue_lag(const struct state *s, const struct queue *q);
+/* Returns the dedicated queue whose dead-letter queue is q, or NULL if there is none. */
+struct queue *queue_of_dlq(const struct state *s, const struct queue *q);
+
+/* Returns true if t->subscriptions[index] receives a message that is published now. `matches` is a
+ * bitmap of MATCHES_BYTES bytes, indexed by subscription_fields.slot. A set bit means that the
+ * subscription's filter matches. */
+static inline bool
+subscription_is_selected(const struct topic *t, uint32_t index, const uint8_t *matches)
+{
+    unsigned slot = t->filter_slots[index];
+    return (slot == TOPIC_UNFILTERED || (matches[slot / 8] >> slot % 8 & 1) != 0) &&
+           !t->subscriptions[index]->fields.position.is_behind;
+}
+
+/* Returns the queue that would receive a message of the subscription now. That is its own queue,
+ * or else its fallback queue if that exists and is not full, or else NULL. The result is the same
+ * on all nodes. */
+struct queue *subscription_destination(const struct state *s,
+                                       const struct subscription *sub);
+/* Returns the id that the subscription's queue gives to its copy of the topic message with the
+ * id publish_id. */
+struct uuid subscription_copy_id(const struct subscription *sub,
+                                 const struct uuid *publish_id);
+/* Returns the compiled filter of a subscription that has a filter, and compiles it at the first
+ * call. Returns NULL if this version of Holdfast cannot compile the stored text. The subscription
+ * then receives every message, so that none is lost. Only the leader may call this function,
+ * because the outcome of applying a record must not depend on it. */
+const struct predicate *subscription_predicate(struct subscription *sub);
+/* Returns the number of topic messages that the subscription has not yet reached,
+ * whether or not they match its filter. */
+uint64_t subscription_lag(const struct subscription *sub);
+/* The result of topic_needed_from() if no subscription reads from the archive. */
+#define TOPIC_NOT_NEEDED UINT64_MAX
+/* Returns the archive position from which the topic's paused, lagging or replaying
+ * subscriptions need the archive, or TOPIC_NOT_NEEDED if there are none. The position is the
+ * start of a segment or the end of the archive. O(subscriptions of the topic). */
+uint64_t topic_needed_from(const struct topic *t);
+/* Returns "live", "behind", "paused" or "suspended". */
+const char *subscription_state_name(const struct subscription *sub);
+/* Returns "native", "raw" or "sns". */
+const char *delivery_form_name(enum delivery_form form);
+
+/* --- Archived messages --- */
+
+/* The no-local filter of JMS excludes the messages that the subscriber's own AMQP
+ * container publishes. A subscription with that filter stores this prefix, followed by
+ * the container's digest, in its notes field. */
+#define NO_LOCAL       "no-local "
+#define NO_LOCAL_BYTES (sizeof NO_LOCAL - 1 + UUID_TEXT_SIZE)
+
+/* Returns true if the subscription has the no-local filter. */
+static inline bool
+subscription_is_no_local(const struct subscription *sub)
+{
+    return sub->fields.options.notes.size == NO_LOCAL_BYTES &&
+           name_is_subscriber(sub->fields.queue);
+}
+
+/* Writes the notes of a no-local subscription of this container, and returns them. */
+struct slice subscription_no_local_notes(const struct uuid *container,
+                                         char notes[NO_LOCAL_BYTES]);
+/* Returns true if the no-local filter excludes the messages of `container`, which may be NULL. */
+bool subscription_rejects_container(const struct subscription *sub,
+                                    const struct uuid *container);
+/* Returns true if an archived message is meant for the subscription, or for `replay` if that is not
+ * NULL. Adds the work of the filter to *steps. Calls subscription_predicate(). */
+bool subscription_wants(struct subscription *sub,
+                        const struct queue_task *replay,
+                        const struct record_publish *publish,
+                        uint64_t *steps);
+/* Appends the copy of an archived message that the subscription's queue would get, as a stored message
+ * (queue/backlog/stored_message.h). is_task is true for a replay task. A copy that a task or a rewind repeats
+ * starts its retention at now_ms. Only the former is marked as replayed, by which an import knows it. */
+void subscription_put_copy(struct bytes *out,
+                           const struct subscription *sub,
+                           const struct record_publish *publish,
+                           bool is_task,
+                           uint64_t now_ms);
+
+/* --- State operations --- */
+
+/* Creates a subscription to the topic, or replaces the one of the same queue. Copies the texts
+ * in `fields`, and returns the new subscription. */
+struct subscription *subscription_set(struct state *s,
+                                      struct queue *topic,
+                                      const struct subscription_fields *fields);
+/* Changes the subscription's position. An increase of `missed` is reported in the next
+ * notification about the subscription's queue. */
+void subscription_seek(struct state *s,
+                       struct subscription *sub,
+                       const struct subscription_position *position);
+/* Deletes a subscription. Its queue remains. */
+void subscription_delete(struct state *s, struct subscription *sub);
+/* Applies a FEED record, which adds messages from the topic's archive to a subscription's
+ * queue and advances the archive cursor of the subscription or replay. These copies share no
+ * memory, and the publisher has not caused them, so they are charged to the queue's tenant. Calls
+ * waits_cb, which may be NULL, for each added message. */
+void subscription_feed(struct state *s,
+                       const struct record *record,
+                       uint64_t now_ms,
+                       void (*waits_cb)(void *ctx, struct message *m),
+                       void *ctx);
+/* Turns a newly created queue into a dedicated queue. */
+void queue_dedicate(struct queue *q);
+
+/* --- Internal to src/queue. man/holdfast-files.5 defines the encodings --- */
+
+struct undo_record;
+
+/* Initializes the empty set of subscriptions in s. */
+void subscriptions_init(struct state *s);
+/* Frees all subscriptions of a state that has no uncommitted changes. */
+void subscriptions_fini(struct state *s);
+/* Connects the subscriptions that name q to it if is_present is true, and otherwise disconnects
+ * them. Call it when q enters or leaves the state. */
+void subscriptions_connect(struct state *s, struct queue *q, bool is_present);
+/* Updates the subscriptions of the topic or queue q before q is deleted. Deletes all subscriptions
+ * of a topic, and those of a queue that do not have outlives_queue. A remaining subscription skips
+ * its unread archived messages unless it is paused. */
+void subscriptions_release(struct state *s, struct queue *q);
+/* Copies a newly published message to the queues of the topic's live subscriptions that have no
+ * filter or are listed in topic->matches. Calls waits_cb, which may be NULL, for each copy. */
+void subscriptions_deliver(struct state *s,
+                           const struct queue *topic,
+                           const struct record_publish *publish,
+                           void (*waits_cb)(void *ctx, struct message *m),
+                           void *ctx);
+/* Frees a subscription that is not in the state. sub may be NULL. */
+void subscription_free(struct state *s, struct subscription *sub);
+/* Rolls back an UNDO_SUBSCRIPTION record. */
+void subscription_undo(struct state *s, const struct undo_record *undo);
+/* Returns a static description of the first inconsistency among the subscriptions, or NULL. */
+const char *subscriptions_find_fault(const struct state *s);
+
+/* Appends the fields of a SUBSCRIPTION_SET, SUBSCRIPTION_SEEK or SUBSCRIPTION_DELETE record. */
+void subscription_encode(struct bytes *out,
+                         enum record_type type,
+                         const struct subscription_fields *fields);
+/* Decodes the output of subscription_encode() into ret_fields, which borrows from the input. Sets
+ * r->bad if the input is malformed. */
+void subscription_decode(struct reader *r,
+                         enum record_type type,
+                         struct subscription_fields *ret_fields);
+/* Appends the contents of a SNAPSHOT_SUBSCRIPTION frame. */
+void snapshot_subscription_put(struct bytes *out, const struct subscription *sub);
+/* Loads a subscription frame for `topic`, the most recently loaded queue. Returns ST_CORRUPT
+ * if that is NULL or not a topic, or if the frame is invalid or conflicts with the topic. */
+enum status snapshot_subscription_get(struct state *s,
+                                      struct queue *topic,
+                                      struct reader *r) MUST_USE;
+
+/* Returns the digest of a subscription. */
+uint64_t digest_subscription(const struct subscription *sub);
+
+#endif

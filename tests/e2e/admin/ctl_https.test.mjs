@@ -1,0 +1,142 @@
+// Tests holdfastctl over the admin port: equivalence with the control socket, the sources of the access key, and
+// errors.
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import https from "node:https";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { Cluster, program, until } from "../lib/lib.mjs";
+
+const EXIT = { failed: 1, usage: 2, notFound: 4, unreachable: 6, denied: 8, timeout: 9 };
+let cluster, follower, key, remote;
+
+const path = (name) => join(cluster.dir, name);
+const at = (url, keyFile = "access-key.json") => `--url ${url} --ca ca.pem --key-file ${keyFile}`;
+
+/** Runs holdfastctl in the cluster's directory, and asserts that its output does not contain the secret. */
+async function ctl(line, more = {}) {
+  const env = { PATH: process.env.PATH, ASAN_OPTIONS: process.env.ASAN_OPTIONS, HOME: cluster.dir, ...more };
+  const result = await new Promise((done) => {
+    execFile(program("ctl", "holdfastctl"), line.split(" "), { env, cwd: cluster.dir, timeout: 120000 },
+      (error, stdout, stderr) => done({ status: error ? error.code : 0, stdout, stderr }));
+  });
+  assert.ok(!(result.stdout + result.stderr).includes(key.secret), `${line} shows the secret`);
+  return result;
+}
+async function good(line, env) {
+  const { status, stdout, stderr } = await ctl(line, env);
+  assert.equal(status, 0, `${line}: ${stderr}`);
+  return stdout;
+}
+const json = async (line, env) => JSON.parse(await good(`${line} --json`, env));
+async function bad(line, exit, pattern, env) {
+  const { status, stdout } = await ctl(`${line} --json`, env);
+  assert.match(JSON.parse(stdout).error, pattern, line);
+  assert.equal(status, exit, line);
+}
+
+/** Starts a fake HTTPS server with the nodes' certificate, and returns its URL. */
+async function fake(t, handler) {
+  const server = https.createServer({ cert: readFileSync(path("server.pem")), key: readFileSync(path("server.key")) }, handler);
+  await once(server.listen(0, "localhost"), "listening");
+  t.after(() => {
+    server.close();
+    server.closeAllConnections();
+  });
+  return `https://localhost:${server.address().port}`;
+}
+
+before(async () => {
+  cluster = await Cluster.up();
+  const leader = await cluster.waitLeader();
+  follower = cluster.info.nodes.find(({ id }) => id !== leader);
+  key = cluster.info.access_key;
+  remote = at(follower.admin);
+}, { timeout: 120000 });
+after(() => cluster?.down());
+
+test("output and exit codes match those of the control socket", async () => {
+  const { id } = await json(`msg add hello ${remote}`);
+  for (const line of ["cluster leader", "queue list", "queue show absent", "queue create demo", "key list", "topic list", "task list", "queue show demo", "audit",
+    `msg get ${id} --json`, "msg list --json --queue demo", "msg purge --dry-run", "session list", "cluster add x", "cluster invite 4 127.0.0.1:1"])
+    assert.deepEqual(await ctl(`${line} ${remote}`), await ctl(`${line} --socket ${follower.socket}`), line);
+});
+
+test("polling commands work: top, a task and a membership change", async () => {
+  assert.equal((await good(`top --count 2 ${remote}`)).match(/demo/g).length, 2);
+  await good(`dlq move ${(await json(`msg add dead ${remote}`)).id} ${remote}`);
+  assert.equal((await json(`dlq redrive --all ${remote}`)).moved, 1);
+  await good(`cluster add 9 127.0.0.1:9 --no-wait ${remote}`);
+  await until(async () => (await json(`cluster members ${remote}`)).members.length === 4);
+  await good(`cluster remove 9 --yes ${remote}`);
+  assert.equal((await json(`cluster members ${remote}`)).members.length, 3);
+});
+
+test("a backup of many chunks is complete", async () => {
+  await good(`pub ${"x".repeat(60000)} --count 40 --url ${follower.url} --ca ca.pem --login-file logins.json`);
+  await good(`backup whole.backup --with-archive ${remote}`);
+  assert.ok(statSync(path("whole.backup")).size > 40 * 60000);
+  await good("backup verify whole.backup");
+});
+
+test("an interrupted backup leaves no file", async (t) => {
+  const url = await fake(t, (_, response) => response.write('{"exit":0,"text":"","stream":100}\npart', () => response.socket.end()));
+  await bad(`backup broken.backup ${at(url)}`, EXIT.unreachable, /the backup is incomplete/);
+  assert.deepEqual(readdirSync(cluster.dir).filter((name) => name.startsWith("broken")), []);
+});
+
+test("progress lines are separated from the reply, with any chunking", async (t) => {
+  const body = '{"progress":{"bytes":1,"total_bytes":2}}\n{"exit":0,"text":"done"}\n';
+  for (const send of [(response) => response.end(body), (response) => [...body].forEach((byte) => response.write(byte))])
+    assert.equal(await good(`archive verify ${at(await fake(t, (_, response) => send(response)))}`), "done\n");
+});
+
+test("the key is read from the environment or from the output of key create, and its permissions apply", async () => {
+  await good("key list", { HOLDFAST_URL: follower.admin, HOLDFAST_CA: "ca.pem", HOLDFAST_ACCESS_KEY: `${key.id}:${key.secret}` });
+  writeFileSync(path("looker.key"), await good(`key create looker --allow demo:inspect ${remote}`));
+  const looker = at(follower.admin, "looker.key");
+  await until(() => good(`queue show demo ${looker}`));
+  await bad(`msg purge --queue demo --yes ${looker}`, EXIT.denied, /manage/);
+  await bad(`backup denied.backup ${looker}`, EXIT.denied, /admin/);
+});
+
+test("a context stores the URLs, CA and key privately, and sends the key to no other address", async () => {
+  const env = { XDG_CONFIG_HOME: path("config") };
+  await good(`context set live ${at(`https://127.0.0.1:1,${follower.admin}`)}`, env);
+  assert.equal(statSync(path("config/holdfast/contexts/live.json")).mode & 0o777, 0o600);
+  assert.deepEqual((await json("context list", env)).contexts[0].key, { id: key.id });
+  assert.equal((await json("cluster status --context live", env)).node, follower.id);
+  await good("context use live", env);
+  assert.equal((await json("cluster status", env)).node, follower.id);
+  const other = cluster.info.nodes.find((node) => node !== follower);
+  assert.equal((await json(`cluster status --socket ${other.socket}`, env)).node, other.id);
+  await bad(`cluster status --url ${other.admin} --ca ca.pem`, EXIT.usage, /requires an access key/, env);
+  assert.match((await ctl("queue delete demo", env)).stderr, /affects the cluster at https:/);
+});
+
+test("a server that is not trusted gets no request", async (t) => {
+  let requests = 0;
+  const url = await fake(t, (_, response) => response.end(String(++requests)));
+  await bad(`queue list --url ${url} --key-file access-key.json`, EXIT.unreachable, /pass --ca FILE/);
+  await bad(`queue list ${at(url)} --host other.example`, EXIT.unreachable, /not valid for other\.example/);
+  assert.equal(requests, 0);
+});
+
+test("each usage mistake is reported with its fix", async (t) => {
+  const listen = (name) => readFileSync(path("node1/holdfast.conf"), "utf8").match(new RegExp(`^${name}-listen = .*:(\\d+)$`, "m"))[1];
+  writeFileSync(path("wrong.key"), `${key.id}:wrong\n`);
+  await bad(`queue list ${at(follower.admin, "wrong.key")}`, EXIT.denied, /does not accept the access key/);
+  await bad(`queue list ${at(follower.admin, "logins.json")}`, EXIT.failed, /contains no access key/);
+  await bad(`queue list ${at(follower.admin, "absent.key")}`, EXIT.notFound, /absent\.key/);
+  await bad(`queue list --url ${follower.admin}`, EXIT.usage, /ID:SECRET/, { HOLDFAST_ACCESS_KEY: key.secret });
+  await bad(`queue list --url https://${key.id}:${key.secret}@localhost`, EXIT.usage, /must not contain credentials/);
+  for (const name of ["websocket", "cluster"])
+    await bad(`queue list ${at(`https://localhost:${listen(name)}`)}`, EXIT.unreachable, /admin-listen/);
+  await bad(`queue list ${at(follower.url)}`, EXIT.usage, /connects to a node, not a queue/);
+  await bad(`queue list ${at(`${follower.admin},${follower.url}`)}`, EXIT.usage, /URLs cannot be mixed/);
+  await bad(`msg list --url ${follower.admin} --login-file logins.json`, EXIT.usage, /--key-file/);
+  for (const line of ["pub x", "sub", "bench"]) await bad(`${line} ${remote}`, EXIT.usage, /an https URL refers to an admin port: use --url wss:/);
+  await bad(`queue list --timeout 1 ${at(await fake(t, () => {}))}`, EXIT.timeout, /timed out waiting for the node/);
+});

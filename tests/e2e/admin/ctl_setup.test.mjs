@@ -1,0 +1,286 @@
+// Tests `holdfastctl setup` without a service: each node is a directory that is installed with --root. The setup drill
+// covers systemd, SSH, the checks of peers and a running cluster.
+import assert from "node:assert/strict";
+import { execFile, spawnSync } from "node:child_process";
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { createServer } from "node:https";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { afterEach, beforeEach, test } from "node:test";
+import { promisify } from "node:util";
+import { program, root, until } from "../lib/lib.mjs";
+import { expiredPem } from "../lib/setup.mjs";
+
+const HOSTS = ["a.example.net", "b.example.net", "c.example.net"];
+const CREATE = ["setup", "create", ...HOSTS, "--no-host-check"];
+// Stands in for SSH: runs the command on this machine, in the directory that is named after the host.
+const VIA = ["--via", `sh -c '$1 --root {}' sh`];
+let home;
+
+beforeEach(() => { home = realpathSync(mkdtempSync(join(tmpdir(), "holdfast-setup-"))); });
+afterEach(() => rmSync(home, { recursive: true, force: true }));
+
+const path = (name) => join(home, name);
+const read = (name) => readFileSync(path(name), "utf8");
+const certificate = (name) => new X509Certificate(read(name));
+const bundle = (host, dir = "holdfast-cluster") => `${dir}/${host}.bundle`;
+const install = (host, file = bundle(host)) => ["setup", "install", file, "--root", host, "--no-host-check"];
+
+function write(name, text) {
+  mkdirSync(dirname(path(name)), { recursive: true });
+  writeFileSync(path(name), text);
+}
+function ctl(args, input = "", run = spawnSync) {
+  const ctlPath = program("ctl", "holdfastctl");
+  const env = { PATH: `${dirname(ctlPath)}:${process.env.PATH}`, HOME: home, ASAN_OPTIONS: process.env.ASAN_OPTIONS ?? "" };
+  return run(ctlPath, args, { encoding: "utf8", timeout: 60000, cwd: home, env, input });
+}
+function must(args, input) {
+  const result = ctl(args, input);
+  assert.equal(result.status, 0, result.stderr);
+  return result.stdout;
+}
+/** Returns the modes and contents of all files and directories below `name`. */
+function tree(name = ".") {
+  const info = statSync(path(name));
+  return [info.mode, info.isFile() ? read(name) : Object.fromEntries(readdirSync(path(name)).map((entry) => [entry, tree(join(name, entry))]))];
+}
+/** Checks that a command prints one error that matches `pattern`, and changes no file. */
+function rejects(args, pattern, input) {
+  const before = tree();
+  const result = ctl(args, input);
+  assert.notEqual(result.status, 0);
+  assert.match(result.stderr, /^holdfastctl: .*\n$/);
+  assert.match(result.stderr, pattern);
+  assert.deepEqual(tree(), before);
+}
+function setUp(hosts, ...options) {
+  must([...CREATE, ...options]);
+  for (const host of hosts) {
+    mkdirSync(path(host));
+    must(install(host));
+  }
+}
+const edited = (host, fields) => JSON.stringify({ ...JSON.parse(read(bundle(host))), ...fields });
+
+test("create and install give a valid node, keep secrets private, and change nothing when repeated", () => {
+  const [host] = HOSTS;
+  const options = ["--queue-domain", "q.example.net", "--dns", "lb.example.net"];
+  must([...CREATE, ...options]);
+  const sample = readFileSync(join(root, "deploy/holdfast.conf"), "utf8");
+  write(`${host}/etc/holdfast/holdfast.conf`, sample);
+  must(install(host, "-"), read(bundle(host)));
+  assert.equal(read(`${host}/etc/holdfast/holdfast.conf.orig`), sample);
+  const init = ctl(["data", "init", "--config", `${host}/etc/holdfast/holdfast.conf`]);
+  assert.equal(init.status, 0, init.stderr);
+  const server = certificate(`${host}/etc/holdfast/server.pem`);
+  for (const name of [...HOSTS, "orders.q.example.net", "lb.example.net"]) assert.ok(server.checkHost(name), name);
+  assert.ok(server.verify(certificate("holdfast-cluster/ca.pem").publicKey));
+  for (const file of readdirSync(path("holdfast-cluster")).filter((name) => !name.endsWith(".pem"))) {
+    assert.equal(statSync(path(`holdfast-cluster/${file}`)).mode & 0o077, 0, file);
+  }
+  for (const file of ["ca.key", "cluster-ca.key"]) assert.ok(!read(bundle(host)).includes(read(`holdfast-cluster/${file}`).split("\n")[2]));
+  assert.deepEqual(JSON.parse(must(["context", "show", "--json"])), {
+    context: "holdfast-cluster", url: HOSTS.map((h) => `https://${h}:9523`).join(), ca: path("holdfast-cluster/ca.pem"), key: { id: "admin" }, logins: [],
+  });
+  const before = tree();
+  must([...CREATE, ...options]);
+  assert.match(must(install(host)), /already installed/);
+  assert.deepEqual(tree(), before);
+});
+
+test("create rejects bad hosts and never takes over a directory or a context", () => {
+  const create = (...args) => ["setup", "create", ...args];
+  rejects(create("a", "b"), /use an odd number/);
+  rejects(create("a", "b:9453", "c"), /'b:9453' is not a valid host/);
+  rejects(create("a;reboot"), /not a valid host/);
+  rejects(create("a", "b", "A"), /A is listed twice/);
+  rejects(create("::1", "0::1", "127.0.0.1"), /have the same address/);
+  for (const host of ["localhost", "127.0.1.1", "::1", "0.0.0.0"]) rejects(create("192.0.2.1", host, "192.0.2.2"), /other nodes cannot reach/);
+  rejects([...CREATE, "--dns", "a/b"], /a\/b: correct --dns/);
+  write("full/file", "");
+  rejects([...CREATE, "--dir", "full"], /not an empty directory/);
+  must(CREATE);
+  rejects(create("a", "b", "c"), /other hosts .* 'setup invite'/);
+  rejects([...CREATE, "--days", "7"], /use 'setup renew --days'/);
+  rejects([...CREATE, "--dir", "second/holdfast-cluster"], /context 'holdfast-cluster' belongs to another cluster/);
+  rejects(["setup", "renew", "--dir", "full"], /not a setup directory/);
+});
+
+test("install rejects a wrong bundle, an expired certificate and existing data", () => {
+  const [a, b] = HOSTS;
+  setUp([a]);
+  must(["setup", "create", "192.0.2.1", "--dir", "other"]);
+  mkdirSync(path(b));
+  rejects(install(a, bundle(b)), /for node 2 .* this machine is node 1/);
+  rejects(install(a, bundle("192.0.2.1", "other")), /for another cluster/);
+  rejects(["setup", "install", bundle("192.0.2.1", "other"), "--root", b], /192.0.2.1.* not this machine/);
+  rejects(install(b, "-"), /truncated or is not a bundle/, read(bundle(b)).slice(0, 900));
+  rejects(install(b, "-"), /standard input is empty: .*<HOST.bundle/);
+  rejects(install(b, "-"), /node certificate does not cover the name node-3.holdfast.internal: create new bundles/, edited(b, { node: 3 }));
+  rejects(install(b, "-"), /"cluster_token" is .* a placeholder/, edited(b, { cluster_token: "change-me" }));
+  rejects(install(b, "-"), /"queue_domain"/, edited(b, { queue_domain: "q\nallow-plaintext = yes" }));
+  rejects(install(b, "-"), /node certificate has expired.* setup renew/, edited(b, { cluster_pem: expiredPem(path("holdfast-cluster"), "cluster-ca", "node-2.holdfast.internal") }));
+  rejects([...install(b), "--renew"], /no node to renew/);
+  write(`${b}/var/lib/holdfast/data/meta-1`, "data");
+  rejects(install(b), /data directory .* is not empty/);
+});
+
+test("install replaces only a sample configuration, and only if it can keep a copy", () => {
+  const [a] = HOSTS;
+  const config = `${a}/etc/holdfast/holdfast.conf`;
+  const sample = readFileSync(join(root, "deploy/holdfast.conf"), "utf8");
+  must(CREATE);
+  for (const text of ["# The token comes from the environment.\nnode-id = 1\n", `${sample}\0more`]) {
+    write(config, text);
+    rejects(install(a), /holdfast.conf is not the sample configuration.* move it away/);
+  }
+  write(config, `${sample}log-level = debug\n`);
+  write(`${config}.orig`, sample);
+  rejects(install(a), /holdfast.conf.orig already exists/);
+  write(config, sample); // An interrupted installation leaves two equal files.
+  must(install(a));
+});
+
+test("an interrupted create or install is completed by running it again", () => {
+  const [host] = HOSTS;
+  write("holdfast-cluster/incomplete", "");
+  write("holdfast-cluster/ca.key", "truncated");
+  write("holdfast-cluster/.ca.pem.tmp", "truncated");
+  setUp([host]);
+  assert.ok(!existsSync(path("holdfast-cluster/incomplete")));
+  const complete = tree();
+  rmSync(path(".config"), { recursive: true });
+  must(CREATE);
+  assert.deepEqual(tree(), complete);
+  const steps = ["etc/holdfast/holdfast.conf", "etc/holdfast/cluster-ca.pem", "etc/holdfast/cluster.pem", "etc/holdfast/server.pem", "etc/holdfast/admin.key", "var"];
+  for (let done = 0; done < steps.length; done++) {
+    for (const file of steps.slice(done)) rmSync(path(`${host}/${file}`), { recursive: true });
+    if (steps[done] !== "var") write(`${host}/${steps[done].replace(/[^/]*$/, ".$&.tmp")}`, "truncated");
+    must(install(host));
+    assert.deepEqual(tree(), complete, steps[done]);
+  }
+});
+
+test("renew replaces expired certificates on all nodes or on none, and an old bundle does not undo it", () => {
+  const [a, b, c] = HOSTS;
+  setUp([a, b]);
+  copyFileSync(path(bundle(a)), path("old.bundle"));
+  rejects(["setup", "renew", ...VIA], /cannot renew c.example.net .* Nothing was changed/);
+  rejects(["setup", "renew", "d.example.net", ...VIA], /not a node of this cluster/);
+  write(`${a}/etc/holdfast/server.pem`, expiredPem(path("holdfast-cluster"), "ca", a));
+  rejects(install(a), /has expired: add --renew/);
+  const [config, untouched] = [read(`${a}/etc/holdfast/holdfast.conf`), read(bundle(c))];
+  must(["setup", "renew", a, b, "--days", "7", ...VIA]);
+  for (const file of [`${a}/etc/holdfast/server.pem`, `${b}/etc/holdfast/cluster.pem`]) {
+    assert.equal(Math.round((Date.parse(certificate(file).validTo) - Date.now()) / 86400000), 7);
+  }
+  assert.deepEqual([read(`${a}/etc/holdfast/holdfast.conf`), read(bundle(c))], [config, untouched]);
+  const renewed = tree(a);
+  must(install(a, "old.bundle"));
+  assert.deepEqual(tree(a), renewed);
+});
+
+test("renew ends a remote shell that hangs", async () => {
+  const [a] = HOSTS;
+  must(CREATE);
+  const result = ctl(["setup", "renew", a, "--timeout", "1", "--via", "sh -c 'echo $$ >pid; exec sleep 100' {}"]);
+  assert.match(result.stderr, /cannot renew a.example.net \(.* within 1 s.*\). Nothing was changed/);
+  if (!existsSync(path("pid"))) return; // On a busy machine, the timeout can precede the start of the shell.
+  const status = `/proc/${read("pid").trim()}/status`;
+  const isRunning = () => spawnSync("grep", ["-q", "^State:.[^Z]", status]).status === 0;
+  await until(() => !isRunning());
+});
+
+test("renew keeps a CA that the operator has set in the context, and follows a directory that has moved", () => {
+  const renew = (...more) => {
+    must(["setup", "renew", "--no-install", ...more]);
+    return JSON.parse(must(["context", "show", "--json"])).ca;
+  };
+  must(CREATE);
+  renameSync(path("holdfast-cluster"), path("moved"));
+  assert.equal(renew("--dir", "moved"), path("moved/ca.pem"));
+  must(["cert", "ca", "pki"]);
+  must(["context", "set", "holdfast-cluster", "--ca", path("pki/ca.pem")]);
+  assert.equal(renew("--dir", "moved"), path("pki/ca.pem"));
+  // A load balancer with a public certificate needs a context without a CA.
+  must(["context", "delete", "holdfast-cluster", "--yes"]);
+  must(["context", "set", "holdfast-cluster", "--url", "https://127.0.0.1:1", "--key-file", "moved/admin.key"]);
+  assert.ok(!renew("--dir", "moved"));
+});
+
+test("renew --no-install does not mark a member that was added later as joining", async (t) => {
+  const [added, invited] = ["d.example.net", "e.example.net"];
+  must([...CREATE, "--dns", "localhost"]);
+  const state = JSON.parse(read("holdfast-cluster/cluster.json"));
+  write("holdfast-cluster/cluster.json", JSON.stringify({ ...state, nodes: `${state.nodes},4=${added}:9453,5=${invited}:9453`, next_id: 6 }));
+  // This server stands in for an admin port, and replies to "cluster members".
+  const members = [...HOSTS, added].map((host, i) => ({ id: i + 1, address: `${host}:9453` }));
+  const server = createServer({ cert: read("holdfast-cluster/server.pem"), key: read("holdfast-cluster/server.key") },
+    (_, response) => response.end(`${JSON.stringify({ exit: 0, json: { leader: 1, members }, text: "" })}\n`));
+  t.after(() => server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  must(["context", "set", "holdfast-cluster", "--url", `https://localhost:${server.address().port}`]);
+  const renew = async () => {
+    await ctl(["setup", "renew", "--no-install"], "", promisify(execFile));
+    return [added, invited].map((host) => JSON.parse(read(bundle(host))).joining);
+  };
+  assert.deepEqual(await renew(), [false, true]);
+  await new Promise((resolve) => server.close(resolve));
+  assert.deepEqual(await renew(), [false, true]);
+});
+
+test("the operator's own certificates are verified and used, and the own CA key is not copied", () => {
+  const [a] = HOSTS;
+  const own = [...CREATE, "--certs", "own"];
+  const sign = (...args) => must(["cert", ...args, "--ca-cert", "pki/ca.pem", "--ca-key", "pki/ca.key", "--out", "own", "--yes"]);
+  must(["cert", "ca", "pki"]);
+  mkdirSync(path("own"));
+  rejects(own, /contains none of server.pem/);
+  sign("server", "--dns", "*.example.net");
+  rejects(own, /server.pem is not trusted.* ca.pem/);
+  copyFileSync(path("pki/ca.pem"), path("own/ca.pem"));
+  rejects(["setup", "create", "a.example.org", "--no-host-check", "--certs", "own"], /does not cover the name a.example.org/);
+  copyFileSync(path("pki/ca.pem"), path("own/cluster-ca.pem"));
+  rejects(own, /put node-1.pem and node-1.key, or cluster-ca.key/);
+  copyFileSync(path("pki/ca.key"), path("own/cluster-ca.key"));
+  sign("node", "1");
+  setUp([a], "--certs", "own");
+  assert.equal(certificate(`${a}/etc/holdfast/cluster.pem`).fingerprint, certificate("own/node-1.pem").fingerprint);
+  assert.ok(certificate("holdfast-cluster/node-2.pem").verify(certificate("pki/ca.pem").publicKey));
+  assert.ok(!existsSync(path("holdfast-cluster/cluster-ca.key")));
+  for (const file of ["own/server.pem", "own/server.key"]) write(file, expiredPem(path("pki"), "ca", a));
+  rejects(["setup", "renew", a, ...VIA], /server.pem has expired/);
+  sign("server", "--dns", "*.example.net");
+  must(["setup", "renew", a, ...VIA]);
+  assert.equal(certificate(`${a}/etc/holdfast/server.pem`).fingerprint, certificate("own/server.pem").fingerprint);
+});
+
+test("a CA file that also contains a private key is rejected, because setup publishes CA files", () => {
+  must(["cert", "ca", "pki"]);
+  for (const name of ["ca", "cluster-ca"]) {
+    write(`${name}/${name}.pem`, read("pki/ca.pem") + read("pki/ca.key"));
+    write(`${name}/${name}.key`, read("pki/ca.key"));
+    rejects([...CREATE, "--certs", name], new RegExp(`/${name}.pem contains a private key.* move the key to ${name}.key`));
+  }
+});
+
+test("a new cluster CA issues certificates only after the nodes trust it", () => {
+  const [a] = HOSTS;
+  const renew = ["setup", "renew", a, "--certs", "own", ...VIA];
+  setUp([a]);
+  must(["cert", "ca", "pki"]);
+  const [oldCa, newCa] = [read("holdfast-cluster/cluster-ca.pem"), read("pki/ca.pem")];
+  write("own/cluster-ca.pem", newCa + oldCa);
+  write("own/cluster-ca.key", read("pki/ca.key"));
+  rejects(renew, /do not trust the new cluster CA yet/);
+  renameSync(path("own/cluster-ca.key"), path("new.key"));
+  write("own/cluster-ca.pem", oldCa + newCa);
+  must(renew);
+  renameSync(path("new.key"), path("own/cluster-ca.key"));
+  write("own/cluster-ca.pem", newCa + oldCa);
+  must(renew);
+  assert.ok(certificate(`${a}/etc/holdfast/cluster.pem`).verify(certificate("pki/ca.pem").publicKey));
+});

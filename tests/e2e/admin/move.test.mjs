@@ -1,0 +1,287 @@
+// Tests of "queue move" and "topic move" between two clusters of one node. tests/drills/move adds load and failovers.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { copyFileSync } from "node:fs";
+import { connect } from "node:net";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { after, before, test } from "node:test";
+import { Connection } from "../lib/amqp.mjs";
+import { Client, Cluster, program, until } from "../lib/lib.mjs";
+import { HttpConnection, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
+
+let source, target;
+
+/** Runs holdfastctl on the source's control socket, or without a socket for "context". */
+function ctl(...args) {
+  const socket = args[0] === "context" ? [] : ["--socket", source.info.nodes[0].socket];
+  const env = { ...process.env, XDG_CONFIG_HOME: join(source.dir, "config") };
+  return spawnSync(program("ctl", "holdfastctl"), [...socket, ...args], { env, cwd: source.dir, encoding: "utf8" });
+}
+
+const move = (noun, name, ...more) => ctl(noun, "move", name, "--to", "new", "--yes", "--drain", "0", ...more);
+const succeeds = ({ status, stderr }) => assert.equal(status, 0, stderr);
+const show = (cluster, name) => cluster.ctl(1, "queue", "show", name);
+
+function fails({ status, stderr }, text) {
+  assert.notEqual(status, 0);
+  assert.match(stderr, text);
+}
+
+/** Sends a command that holdfastctl does not offer to a control socket. Returns the JSON of the reply. */
+async function send(cluster, ...argv) {
+  const socket = connect(cluster.info.nodes[0].socket);
+  socket.write(`${JSON.stringify({ argv })}\n`);
+  const [line] = await once(createInterface(socket), "line").finally(() => socket.destroy());
+  assert.equal(JSON.parse(line).exit, 0, line);
+  return JSON.parse(line).json;
+}
+
+const sendFence = (cluster, ...args) => send(cluster, "queue", "fence", ...args);
+
+/** Takes a move through the phases, as a command does that is then interrupted. */
+async function fence(name, ...phases) {
+  const ids = [randomUUID(), (await sendFence(target, name, "status")).cluster];
+  for (const phase of phases) await sendFence(source, name, phase, ...ids);
+  return ids[0];
+}
+
+const sqs = (cluster, action, name, more = {}, key = cluster.info.access_key) =>
+  HttpConnection.once(cluster.info.nodes[0].sqs, sqsRequest(key, action, { QueueUrl: `http://localhost/000000000000/${name}`, ...more }));
+
+before(async () => {
+  [source, target] = [await Cluster.up({ nodes: 1 }), await Cluster.up({ nodes: 1 })];
+  for (const [name, { info, dir }] of Object.entries({ new: target, old: source }))
+    succeeds(ctl("context", "set", name, "--url", info.nodes[0].admin, "--ca", info.ca, "--key-file", join(dir, "access-key.json")));
+});
+after(() => [source, target].forEach((cluster) => cluster?.down()));
+
+test("a closed fence disconnects or rejects the clients of every protocol, also after a restart", async () => {
+  const node = source.info.nodes[0];
+  const key = source.info.access_key;
+  const subscriber = await source.subscriber(1);
+  assert.equal((await (await source.publisher()).ask({ body: "volatile", durability: 0 })).status, "Success.");
+  await subscriber.message();
+  const attached = await Connection.open(node.amqp);
+  await attached.sender("demo");
+  await fence("demo", "draining", "closed");
+  await subscriber.closed;
+  assert.match(await attached.ended(), /^amqp:connection:forced/);
+  await until(() => show(source, "demo").durable === 1);
+  source.run("stop", "1");
+  source.run("start", "1");
+
+  await assert.rejects(source.publisher(), /closed/);
+  assert.equal((await (await Client.open(node.url, source.ca)).ask(source.login("publisher", { extended: true }))).code, 508);
+  await assert.rejects((await Connection.open(node.amqp)).receiver("demo"), /amqp:connection:forced/);
+  await assert.rejects((await (await Connection.open(node.amqp)).relay()).send({ to: "queues/demo", body: "x" }), /amqp:connection:forced/);
+  const http = await HttpConnection.open(node.sqs);
+  assert.equal((await http.ask(sqsRequest(key, "CreateQueue", { QueueName: "demo" }))).status, 503);
+  await http.closed;
+  assert.equal(outcome(await HttpConnection.once(node.sqs, smqRequest(key, "GET", "/queues/demo/messages"))), "500 InternalError");
+
+  source.ctl(1, "queue", "create", "other");
+  source.ctl(1, "topic", "create", "other");
+  fails(ctl("msg", "add", "x", "--queue", "demo"), /moved|moving/);
+  fails(ctl("msg", "purge", "--queue", "demo", "--yes"), /moving/);
+  fails(ctl("msg", "move", "--queue", "other", "--to", "demo"), /moved|moving/);
+  fails(ctl("queue", "delete", "demo", "--yes"), /moving/);
+  fails(ctl("queue", "set", "other", "dead-letter-queue=demo"), /moving/);
+  fails(ctl("subscription", "bind", "demo", "--topic", "other"), /moved|moving/);
+});
+
+test("an abort reopens the queue with its messages, but is rejected after the commit", async () => {
+  succeeds(move("queue", "demo", "--abort"));
+  const subscriber = await source.subscriber(1);
+  assert.equal((await subscriber.message()).body, "volatile");
+  await subscriber.drop();
+  await fence("other", "draining", "closed", "committed");
+  fails(move("queue", "other", "--abort"), /cannot abort/);
+  succeeds(move("queue", "other")); // The move resumes without its backup file.
+  assert.equal(show(source, "other").move_phase, "moved");
+  assert.equal(outcome(await sqs(target, "SendMessage", "other", { MessageBody: "x" })), "200");
+});
+
+test("a move continues the ledger, including durability 0, and does not report old expiry again", async () => {
+  source.ctl(1, "queue", "create", "counted", "default-durability=0", "retention-secs=1");
+  const add = () => sqs(source, "SendMessage", "counted", { MessageBody: "x" });
+  await add();
+  await until(async () => (await sqs(source, "GetQueueAttributes", "counted", { AttributeNames: ["All"] })) && show(source, "counted").messages === 0);
+  source.ctl(1, "queue", "set", "counted", "retention-secs=3600");
+  await add();
+  succeeds(ctl("msg", "purge", "--queue", "counted", "--yes"));
+  await add();
+  assert.match(ctl("queue", "show", "counted").stdout, /^removed without an ack: deleted 1, expired_undelivered 1$/m);
+  const { ledger } = show(source, "counted");
+  succeeds(move("queue", "counted"));
+  assert.deepEqual(show(target, "counted").ledger, { ...ledger, entered: 3 });
+  target.ctl(1, "queue", "set", "counted", "retention-secs=7200"); // This schedules the notifications that are due.
+  const { status, stdout } = ctl("notifications", "--socket", target.info.nodes[0].socket);
+  assert.deepEqual([status, /msg.expired/.test(stdout)], [0, false]);
+});
+
+test("a move that is not safe is rejected and changes nothing", () => {
+  source.ctl(1, "queue", "create", "shared");
+  for (const name of ["a", "b"]) source.ctl(1, "queue", "create", name, "dead-letter-queue=shared");
+  fails(move("queue", "a"), /the queue b would stay, but sends its dead letters to shared/);
+  fails(move("queue", "demo"), /already has a queue or topic named demo/);
+  fails(ctl("queue", "move", "demo", "--to", "old", "--yes"), /refers to the source cluster/);
+  fails(move("queue", "missing"), /there is no queue/);
+  assert.equal(show(source, "a").move_phase, undefined);
+});
+
+test("a move stops if the target has gained a queue with the same name, and offers only remedies that work", async () => {
+  source.ctl(1, "queue", "create", "taken");
+  target.ctl(1, "queue", "create", "taken");
+  await fence("taken", "draining");
+  const closed = move("queue", "taken");
+  fails(closed, /the target cluster has a queue or topic named taken .* Save any messages[^]*add --abort/);
+  assert.doesNotMatch(closed.stderr, /--as/);
+  succeeds(move("queue", "taken", "--abort"));
+
+  await fence("taken", "draining", "closed", "committed");
+  const committed = move("queue", "taken");
+  fails(committed, /Repeat the command to resume it/);
+  assert.doesNotMatch(committed.stderr, /--abort/);
+  target.ctl(1, "queue", "delete", "taken", "--yes");
+  succeeds(move("queue", "taken"));
+});
+
+test("a committed move does not mistake a restore for its own copy", async () => {
+  const older = join(source.dir, "older.backup");
+  source.ctl(1, "queue", "create", "replaced");
+  succeeds(ctl("backup", older));
+  succeeds(ctl("msg", "add", "newer", "--queue", "replaced"));
+  await fence("replaced", "draining", "closed", "committed");
+  target.ctl(1, "queue", "restore", "replaced", older);
+  fails(move("queue", "replaced"), /the target cluster has a queue or topic named replaced/);
+  assert.equal(show(source, "replaced").messages, 1);
+  target.ctl(1, "queue", "delete", "replaced", "--yes");
+  succeeds(move("queue", "replaced"));
+  assert.equal(show(target, "replaced").messages, 1);
+});
+
+/** Imports a queue from a new backup of the source into the target, but does not open it. Returns the task and its offset. */
+async function sendImport(name, ...moveId) {
+  const file = join(source.dir, `${randomUUID()}.backup`);
+  succeeds(ctl("backup", file));
+  const stream = spawnSync(program("server", "holdfastd"), ["--backup-export", file, "--queue", name]).stdout;
+  const headerSize = 5 + stream.readUInt32LE(1);
+  const { task } = await send(target, "import", "begin", stream.subarray(0, headerSize).toString("base64"), ...moveId);
+  return send(target, "import", "write", task, "0", stream.subarray(headerSize).toString("base64"));
+}
+
+test("a move and its abort leave an unrelated restore running", async () => {
+  source.ctl(1, "queue", "create", "busy");
+  succeeds(ctl("msg", "add", "x", "--queue", "busy"));
+  const { task } = await sendImport("busy");
+  await fence("busy", "draining", "closed");
+  fails(move("queue", "busy"), /the target cluster has a queue or topic named busy/);
+  succeeds(move("queue", "busy", "--abort"));
+  assert.equal((await send(target, "task", "show", task)).state, "running");
+});
+
+test("a move without its backup file replaces its own partial copy", async () => {
+  source.ctl(1, "queue", "create", "partial");
+  succeeds(ctl("msg", "add", "x", "--queue", "partial"));
+  const { task } = await sendImport("partial", await fence("partial", "draining", "closed"));
+  succeeds(move("queue", "partial"));
+  assert.notEqual(target.ctl(1, "task", "list", "--queue", "partial").tasks[0].task, task);
+});
+
+test("a resumed move keeps a copy that it has opened from an earlier backup file", async () => {
+  source.ctl(1, "queue", "create", "half-dead");
+  source.ctl(1, "queue", "create", "half", "dead-letter-queue=half-dead");
+  succeeds(ctl("msg", "add", "old", "--queue", "half"));
+  const id = await fence("half", "draining", "closed", "committed");
+  const { task, offset } = await sendImport("half-dead", id);
+  await send(target, "import", "finish", task, String(offset));
+  target.ctl(1, "msg", "add", "new", "--queue", "half-dead");
+  // The first attempt fails and leaves a new backup file, from which the opened queue was not imported.
+  target.ctl(1, "queue", "create", "half");
+  fails(move("queue", "half"), /has a queue or topic named half that/);
+  target.ctl(1, "queue", "delete", "half", "--yes");
+  succeeds(move("queue", "half"));
+  assert.deepEqual(["half", "half-dead"].map((name) => show(target, name).messages), [1, 1]);
+});
+
+test("a topic moves with its subscribed queues, their dead letters and their access keys", async () => {
+  const key = source.ctl(1, "key", "create", "news", "--allow", "news*:publish,consume");
+  source.ctl(1, "topic", "create", "news");
+  source.ctl(1, "subscription", "create", "news-own", "--topic", "news");
+  source.ctl(1, "queue", "create", "news-dead");
+  source.ctl(1, "queue", "create", "news-bound", "dead-letter-queue=news-dead");
+  source.ctl(1, "subscription", "bind", "news-bound", "--topic", "news");
+  for (const MessageBody of ["1", "2"]) assert.equal(outcome(await sqs(source, "SendMessage", "news", { MessageBody }, key)), "200");
+  for (const queue of ["news-own", "news-bound"]) {
+    const [{ MessageId }] = JSON.parse((await sqs(source, "ReceiveMessage", queue)).text).Messages;
+    source.ctl(1, "dlq", "move", MessageId, "--queue", queue);
+  }
+  fails(move("queue", "news-bound"), /Use 'topic move news'/);
+  fails(move("topic", "news"), /the access key 'news'/);
+  succeeds(move("topic", "news", "--keys", "copy"));
+
+  assert.equal((await sqs(source, "SendMessage", "news", { MessageBody: "old" }, key)).status, 503);
+  assert.equal(outcome(await sqs(target, "SendMessage", "news", { MessageBody: "3" }, key)), "200");
+  const names = ["news-own", "news-own.dlq", "news-bound", "news-dead"];
+  assert.deepEqual(names.map((name) => show(target, name).messages), [2, 1, 2, 1]);
+  assert.deepEqual(names.map((name) => show(source, name).messages), [0, 0, 0, 0]);
+  target.ctl(1, "msg", "move", "--queue", "news-dead"); // The dead letter still knows its source queue.
+  assert.equal(show(target, "news-bound").messages, 3);
+  succeeds(move("topic", "news"));
+  succeeds(ctl("queue", "delete", "news-own", "--yes"));
+});
+
+test("a move checks and copies the key that a subscription depends on", async () => {
+  const { secret } = source.ctl(1, "key", "create", "deployer", "--allow", "wire*:admin");
+  source.ctl(1, "topic", "create", "wire");
+  const argv = ["--url", source.info.nodes[0].admin, "--ca", source.info.ca, "subscription", "create", "wire-own", "--topic", "wire"];
+  succeeds(spawnSync(program("ctl", "holdfastctl"), argv, { env: { ...process.env, HOLDFAST_ACCESS_KEY: `deployer:${secret}` }, encoding: "utf8" }));
+  fails(move("topic", "wire"), /the access key 'deployer'/);
+  succeeds(move("topic", "wire", "--keys", "copy"));
+  assert.equal(target.ctl(1, "subscription", "show", "wire-own").state, "live");
+});
+
+test("a move stops before its commit if the target lacks a subscription or a dead-letter link", async () => {
+  source.ctl(1, "topic", "create", "feed");
+  for (const name of ["feed-bound", "work", "work-dead"]) source.ctl(1, "queue", "create", name);
+  // This backup predates the links, so its import has the same result as an import whose links the target rejects.
+  const unlinked = join(source.dir, "unlinked.backup");
+  succeeds(ctl("backup", unlinked));
+  source.ctl(1, "subscription", "bind", "feed-bound", "--topic", "feed");
+  source.ctl(1, "queue", "set", "work", "dead-letter-queue=work-dead");
+  for (const name of ["topics/feed", "work"])
+    copyFileSync(unlinked, join(source.dir, `holdfast-move-${await fence(name, "draining", "closed")}.backup`));
+
+  fails(move("topic", "feed"), /accepted only 0 of the 1 subscriptions of topics\/feed.*repeat the command/);
+  assert.equal((await sendFence(source, "topics/feed", "status")).phase, "closed");
+  succeeds(move("topic", "feed"));
+  assert.equal(target.ctl(1, "subscription", "list", "--topic", "feed").subscriptions.length, 1);
+
+  fails(move("queue", "work"), /work does not send its dead letters to work-dead/);
+  succeeds(move("queue", "work", "--abort"));
+  assert.equal(show(source, "work").move_phase, undefined);
+  assert.equal((await sendFence(target, "work", "status")).phase, "absent");
+});
+
+test("a moved topic does not repeat the messages that it accepted at the time of the backup", async () => {
+  // An import sets the topic's clock ten minutes ahead, so that no message is older than the backup.
+  const file = join(source.dir, "template.backup");
+  source.ctl(1, "topic", "create", "template");
+  succeeds(ctl("backup", file));
+  const stream = spawnSync(program("server", "holdfastd"), ["--backup-export", file, "--queue", "topics/template", "--as", "late"]).stdout;
+  const position = stream.subarray(5 + stream.readUInt32LE(1));
+  position.writeBigUInt64LE(BigInt(Date.now() + 600000), position.length - 16);
+  const { task } = await send(source, "import", "begin", stream.subarray(0, -position.length).toString("base64"));
+  await send(source, "import", "write", task, "0", position.toString("base64"));
+  await send(source, "import", "finish", task, String(position.length));
+
+  source.ctl(1, "subscription", "create", "late-own", "--topic", "late");
+  assert.equal(outcome(await sqs(source, "SendMessage", "late", { MessageBody: "old" })), "200");
+  succeeds(ctl("msg", "purge", "--queue", "late-own", "--yes"));
+  succeeds(move("topic", "late"));
+  await until(() => target.ctl(1, "subscription", "list", "--topic", "late").subscriptions[0].state === "live");
+  assert.equal(show(target, "late-own").messages, 0);
+});

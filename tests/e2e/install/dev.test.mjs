@@ -1,0 +1,224 @@
+// Tests `holdfastd --dev`, and a node that takes its configuration and its first access key from the environment.
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { after, test } from "node:test";
+import { program, until } from "../lib/lib.mjs";
+
+const server = program("server", "holdfastd");
+const tool = program("ctl", "holdfastctl");
+const base = mkdtempSync(join(tmpdir(), "holdfast-e2e-dev-"));
+const tmp = join(base, "tmp");
+mkdirSync(tmp);
+const env = { ...process.env, TMPDIR: tmp };
+const DEV = ["--dev", "--base-port", "0"];
+const children = [];
+after(() => {
+  for (const child of children) child.kill("SIGKILL");
+  rmSync(base, { recursive: true, force: true });
+});
+
+const run = (file, args, more = {}) => spawnSync(file, args, { env: { ...env, ...more }, encoding: "utf8", timeout: 60000 });
+
+/** Runs holdfastctl with additional environment variables, and returns its output. It must succeed. */
+function ctl(variables, ...args) {
+  const { status, stdout, stderr } = run(tool, args, variables);
+  assert.equal(status, 0, stderr);
+  return stdout;
+}
+
+/** Starts holdfastd. firstLine() resolves to its first output line, and stop() to its exit status. */
+function launch(args, more = {}) {
+  const child = spawn(server, args, { env: { ...env, ...more }, stdio: ["ignore", "pipe", "inherit"] });
+  const exit = once(child, "exit");
+  children.push(child);
+  return {
+    async firstLine() {
+      for await (const line of createInterface({ input: child.stdout })) return line;
+      throw new Error("holdfastd printed nothing");
+    },
+    async stop(signal = "SIGTERM") {
+      child.kill(signal);
+      return (await exit)[0];
+    },
+  };
+}
+
+async function startDev(...args) {
+  const node = launch([...DEV, "--json", ...args]);
+  return { ...node, ...JSON.parse(await node.firstLine()) };
+}
+
+const accepts = (host, url) => new Promise((resolve) => {
+  const socket = connect(new URL(url).port, host, () => { socket.destroy(); resolve(true); }).on("error", () => resolve(false));
+});
+
+test("the node serves clients on loopback as soon as it prints, and Ctrl-C removes its data", async () => {
+  const node = await startDev();
+  ctl(node.env, "queue", "declare", "jobs");
+  ctl(node.env, "pub", "--queue", "jobs", "hello");
+  assert.equal(ctl(node.env, "sub", "--queue", "jobs", "--count", "1"), "hello\n");
+  for (const url of Object.values(node.urls)) {
+    assert.deepEqual([await accepts("127.0.0.1", url), await accepts("127.0.0.2", url)], [true, false], url);
+  }
+  assert.ok(existsSync(node.dir));
+  assert.equal(await node.stop("SIGINT"), 0);
+  assert.deepEqual(readdirSync(tmp), []);
+});
+
+test("--listen and --host apply to the listeners and the certificate", async () => {
+  const node = await startDev("--listen", "127.0.0.2", "--host", "127.0.0.2", "--key", "test:test");
+  assert.deepEqual(node.key, { id: "test", secret: "test" });
+  assert.equal(await accepts("127.0.0.1", node.urls.sqs), false);
+  assert.doesNotMatch(readFileSync(`/proc/${node.pid}/cmdline`, "utf8"), /test:test/);
+  assert.match(ctl(node.env, "key", "list"), /test/);
+  assert.equal(await node.stop("SIGHUP"), 0);
+});
+
+test("a chosen directory keeps the messages, the key and the CA, also after a crash", async () => {
+  const dir = join(base, `it's a name that is too long for a socket ${"x".repeat(80)}`);
+  const first = await startDev("--dir", dir);
+  const ca = readFileSync(first.ca, "utf8");
+  ctl({}, "queue", "declare", "jobs", "--socket", first.socket);
+  ctl(first.env, "pub", "--queue", "jobs", "kept");
+  assert.match(run(server, [...DEV, "--dir", dir]).stderr, /another holdfastd uses this directory/);
+  await first.stop("SIGKILL");
+
+  const other = run(server, [...DEV, "--dir", dir, "--key", "dev:other"]);
+  assert.deepEqual([other.status, other.stdout], [1, ""]);
+  assert.match(other.stderr, /has no access key 'dev' with this secret/);
+
+  const same = { HOLDFAST_ACCESS_KEY: "overridden:by-the-node" };
+  const again = run(server, [...DEV, "--dir", dir, "--", tool, "sub", "--queue", "jobs", "--count", "1"], same);
+  assert.deepEqual([again.status, again.stdout], [0, "kept\n"], again.stderr);
+  assert.equal(readFileSync(join(dir, "access-key"), "utf8"), `${first.env.HOLDFAST_ACCESS_KEY}\n`);
+  assert.equal(readFileSync(first.ca, "utf8"), ca);
+});
+
+test("the key comes from --key, or else from the variable or the file that the environment names", () => {
+  const file = join(base, "chosen-key");
+  writeFileSync(file, "file:short\n");
+  const printKey = ["--", "printenv", "HOLDFAST_ACCESS_KEY"];
+  for (const [variables, args, expected] of [
+    [{ HOLDFAST_INITIAL_ADMIN_KEY: "variable:short" }, [], "variable:short\n"],
+    [{ HOLDFAST_INITIAL_ADMIN_KEY_FILE: file }, [], "file:short\n"],
+    [{ HOLDFAST_INITIAL_ADMIN_KEY_FILE: "/nowhere" }, ["--key", "option:short"], "option:short\n"],
+  ]) {
+    const r = run(server, [...DEV, ...args, ...printKey], variables);
+    assert.deepEqual([r.status, r.stdout], [0, expected], r.stderr);
+  }
+  const missing = run(server, [...DEV, ...printKey], { HOLDFAST_INITIAL_ADMIN_KEY_FILE: "/nowhere" });
+  assert.deepEqual([missing.status, missing.stdout], [1, ""]);
+  assert.match(missing.stderr, /HOLDFAST_INITIAL_ADMIN_KEY_FILE: .*\/nowhere: No such file/);
+  assert.deepEqual(readdirSync(tmp), []);
+});
+
+test("a shell can read the output", () => {
+  const dir = join(base, "it's $HOME");
+  const script = `"$@" | { eval "$(sed /AWS_DEFAULT_REGION/q)"; echo "$HOLDFAST_CA"; ${tool} queue declare jobs >&2 && echo served; kill "$(cat "$PID")"; }`;
+  const withPid = ["sh", "-c", 'echo $$ >"$PID"; exec "$@"', "sh"];
+  const { stdout, stderr } = run("sh", ["-c", script, "sh", ...withPid, server, ...DEV, "--dir", dir], { PID: join(base, "pid") });
+  assert.equal(stdout, `${dir}/ca.pem\nserved\n`, stderr);
+});
+
+test("the command does not inherit another endpoint for SQS or SNS", () => {
+  const elsewhere = { AWS_ENDPOINT_URL_SQS: "https://sqs.example.net", AWS_ENDPOINT_URL_SNS: "https://sns.example.net" };
+  const script = 'echo "$AWS_ENDPOINT_URL $AWS_ENDPOINT_URL_SQS $AWS_ENDPOINT_URL_SNS"';
+  assert.match(run(server, [...DEV, "--", "sh", "-c", script], elsewhere).stdout, /^(http:\S+) \1 \1\n$/);
+});
+
+test("the exit status is that of the command, which also receives the signals", async () => {
+  assert.equal(run(server, [...DEV, "--", "sh", "-c", "exit 42"]).status, 42);
+  const missing = run(server, [...DEV, "--", "/nowhere"]);
+  assert.equal(missing.status, 127);
+  assert.match(missing.stderr, /cannot run \/nowhere/);
+  const node = launch([...DEV, "--", "sh", "-c", "echo started; exec sleep 600"]);
+  assert.equal(await node.firstLine(), "started");
+  assert.equal(await node.stop(), 128 + 15);
+  assert.deepEqual(readdirSync(tmp), []);
+});
+
+test("bad input gives one error that names the fix, and leaves no files", async (t) => {
+  const taken = createServer().listen(0, "127.0.0.1");
+  t.after(() => taken.close());
+  await once(taken, "listening");
+  const { port } = taken.address();
+  const foreign = join(base, "foreign");
+  mkdirSync(foreign, 0o700);
+  const shared = join(base, "shared");
+  mkdirSync(shared);
+  chmodSync(shared, 0o777);
+  writeFileSync(join(foreign, "server.key"), "precious");
+  for (const [args, status, expected] of [
+    [["--port", `sqs=${port}`], 1, new RegExp(`port ${port} on 127.0.0.1 is in use: .*--port sqs=PORT`)],
+    [["--dir", foreign], 1, /choose a new or empty --dir/],
+    [["--dir", shared, "--", "true"], 1, /other users can write to this directory: .*chmod go-w/],
+    [["--key", "test"], 1, /--key: expected ID:SECRET/],
+    [["--host", "a b"], 1, /not a host name or address: a b/],
+    [["--port", "4566"], 2, /expected NAME=PORT/],
+    [["--listen", "0.0.0.0:80"], 2, /without a port/],
+    [["--config", "x"], 2, /no option --config/],
+    [["--dir"], 2, /--dir needs a value/],
+    [["pytest"], 2, /put -- before a command/],
+  ]) {
+    const r = run(server, [...DEV, ...args]);
+    assert.deepEqual([r.status, r.stdout, r.stderr.trim().split("\n").length], [status, "", 1], r.stderr);
+    assert.match(r.stderr, expected);
+  }
+  assert.deepEqual([readdirSync(tmp), readdirSync(foreign)], [[], ["server.key"]]);
+});
+
+test("a node without a configuration file creates the first key once", async () => {
+  // The development node supplies certificates and a free port. Its data directory is not used.
+  const dev = await startDev("--dir", join(base, "certificates"));
+  await dev.stop();
+  const at = (name) => `127.0.0.1:${new URL(dev.urls[name]).port}`;
+  const data = join(base, "data");
+  const variables = {
+    HOLDFAST_NODE_ID: "1", HOLDFAST_CLUSTER_TOKEN: "one", HOLDFAST_DATA_DIR: data, HOLDFAST_LOG_LEVEL: "error",
+    HOLDFAST_INITIAL_CLUSTER: `1=${at("amqp")}`, HOLDFAST_CLUSTER_LISTEN: at("amqp"), HOLDFAST_WEBSOCKET_LISTEN: at("websocket"),
+    HOLDFAST_TLS_CERT: `${dev.dir}/server.pem`, HOLDFAST_TLS_KEY: `${dev.dir}/server.key`, HOLDFAST_CLUSTER_CA: dev.ca,
+    HOLDFAST_CLUSTER_CERT: `${dev.dir}/cluster.pem`, HOLDFAST_CLUSTER_KEY: `${dev.dir}/cluster.key`,
+    HOLDFAST_INITIAL_ADMIN_KEY_FILE: `${dev.dir}/access-key`,
+  };
+  const socket = ["--socket", join(data, "control.sock")];
+  // A change succeeds only on a serving leader, which has already had the chance to create the key.
+  async function keysAfterStart(more = {}) {
+    const node = launch(["--config", "env"], { ...variables, ...more });
+    await until(() => run(tool, ["queue", "declare", "jobs", ...socket]).status === 0);
+    return { node, ids: JSON.parse(ctl({}, "key", "list", "--json", ...socket)).keys.map((key) => key.id) };
+  }
+  ctl(variables, "data", "init", "--config", "env");
+  assert.equal(run(server, ["--config", "env", "--check-config"], variables).status, 0);
+
+  const withoutKey = await keysAfterStart({ HOLDFAST_INITIAL_ADMIN_KEY_FILE: "" });
+  assert.deepEqual(withoutKey.ids, []);
+  ctl({}, "backup", join(base, "before-the-key"), ...socket);
+  await withoutKey.node.stop();
+
+  const first = await keysAfterStart();
+  assert.deepEqual(first.ids, ["dev"]);
+  ctl({}, "key", "delete", "dev", "--yes", ...socket);
+  await first.node.stop();
+
+  const restarted = await keysAfterStart();
+  assert.deepEqual(restarted.ids, []);
+  ctl({}, "backup", join(base, "after-the-deletion"), ...socket);
+  ctl({}, "backup", join(base, "one-queue"), "--queue", "jobs", "--no-secrets", "--yes", ...socket);
+  await restarted.node.stop();
+
+  // Only the replicated state decides, because a node that has replaced its disk does not know about a restore.
+  variables.HOLDFAST_CLUSTER_TOKEN = "two";
+  for (const [backup, ids] of [["after-the-deletion", []], ["one-queue", []], ["before-the-key", ["dev"]]]) {
+    rmSync(data, { recursive: true });
+    ctl(variables, "restore", join(base, backup), "--config", "env");
+    const restored = await keysAfterStart();
+    assert.deepEqual(restored.ids, ids, backup);
+    await restored.node.stop();
+  }
+});

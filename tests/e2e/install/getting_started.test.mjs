@@ -1,0 +1,58 @@
+// Runs the commands and programs of README.md and docs/getting-started.md as a new user would, in a temporary home directory.
+//
+// Blocks marked `sh`, `js` and `python` are run in the order of the page. Blocks marked `console` are interactive or need
+// additional software, so they are not run.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
+import { homedir, tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { root } from "../lib/lib.mjs";
+
+const DEFAULT_PORT = 9443;
+
+/** Returns the runnable code blocks of a Markdown page. */
+function blocksOf(page) {
+  const text = readFileSync(join(root, page), "utf8");
+  return [...text.matchAll(/^```(sh|js|python)\n(.*?)^```$/gms)].map(([, language, code]) => ({ language, code }));
+}
+
+/** Returns the shell command that runs a block, and saves the block's program in `home` if it has one. */
+function commandFor({ language, code }, home) {
+  if (language === "sh") return code;
+  const file = join(home, language === "js" ? "program.mjs" : "program.py");
+  writeFileSync(file, code);
+  return `${language === "js" ? process.execPath : "/usr/bin/python3"} ${file}\n`;
+}
+
+const isPortFree = (port) => new Promise((resolve) => {
+  const server = createServer().on("error", () => resolve(false));
+  server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
+});
+
+test("the README gives only the tutorial's first command and the test command", () => {
+  const commands = blocksOf("README.md").flatMap(({ code }) => code.trim().split("\n")).map((line) => line.split(/\s+#/)[0]);
+  assert.deepEqual(commands, [blocksOf("docs/getting-started.md")[0].code.trim(), "tests/run"]);
+});
+
+test("every command and program of the tutorial works", async (t) => {
+  if (!(await isPortFree(DEFAULT_PORT))) return t.skip(`the tutorial needs port ${DEFAULT_PORT}, which is in use`);
+  const home = mkdtempSync(join(tmpdir(), "holdfast-e2e-home-"));
+  // The real cache directory holds the Raft library, so deploy/quickstart finds the existing build up to date.
+  const env = { ...process.env, HOME: home, XDG_CACHE_HOME: process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache") };
+  t.after(() => {
+    spawnSync(join(root, "deploy/local-cluster"), ["down", "--purge"], { env });
+    rmSync(home, { recursive: true, force: true });
+  });
+  cpSync(join(root, "src/client/js"), join(home, "node_modules/holdfast"), { recursive: true });
+  symlinkSync(join(root, "tests/e2e/node_modules/ws"), join(home, "node_modules/ws"));
+
+  const script = blocksOf("docs/getting-started.md").map((block) => commandFor(block, home)).join("");
+  const { status, stdout, stderr } = spawnSync("bash", ["-euo", "pipefail", "-c", script], { cwd: root, env, encoding: "utf8", timeout: 240000 });
+  assert.equal(status, 0, stdout + stderr);
+
+  const expected = ["first message", "survivor", "order 0", "first article", "first article", "received order 1234", "received order 0", "first job"];
+  assert.deepEqual(stdout.split("\n").filter((line) => expected.includes(line)), expected, stdout);
+});

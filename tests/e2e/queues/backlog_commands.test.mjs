@@ -1,0 +1,180 @@
+// Tests the admin commands on messages that are paged out. The commands go to a follower, which forwards them.
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { Cluster, until } from "../lib/lib.mjs";
+import { numbered, Topics } from "../lib/subscriptions.mjs";
+
+const COUNT = 90;
+const t = new Topics();
+
+/** Waits until most of the queue's messages are on disk. */
+const pagedOut = (name) => until(async () => (await t.show(name)).paged_messages > COUNT / 2);
+const listed = async (line) => (await t.json(line)).messages.map((m) => m.id);
+
+before(async () => {
+  t.cluster = await Cluster.up({ set: { "resident-bytes": 2048 } });
+  await t.cluster.waitLeader();
+}, { timeout: 120000 });
+after(() => t.cluster?.down());
+
+test("the msg commands find, list, search and purge paged-out messages", async () => {
+  await t.json("queue create deep");
+  const ids = await t.publish("deep", numbered(COUNT));
+  await pagedOut("deep");
+  assert.deepEqual(await listed("msg list --queue deep --count 100"), ids);
+  assert.deepEqual(await listed(`msg list --queue deep --before ${ids[50]} --count 3`), ids.slice(47, 50));
+  assert.deepEqual((await t.ask(`msg search --queue deep --match ${ids[77]}`)).messages.map((m) => m.id), [ids[77]]);
+  assert.equal((await t.json(`msg history ${ids[40]} --queue deep`)).state, "waiting");
+  const found = await t.ask(`msg inspect ${ids[41]}`);
+  assert.deepEqual([found.queue, found.body], ["deep", "41"]);
+
+  await t.json(`msg delete ${ids[42]} --queue deep --yes`);
+  await t.refused(4, /no message/, `msg history ${ids[42]} --queue deep`);
+  await t.json(`dlq move ${ids[43]} --queue deep`);
+  const purged = async (...more) => (await t.json("msg purge --queue deep --yes", ...more)).purged;
+  assert.deepEqual([await purged("--dry-run"), await purged("--filter", "key=k2"), await purged()], [COUNT - 2, COUNT / 3, (2 * COUNT) / 3 - 2]);
+  assert.deepEqual(await listed("dlq list --queue deep"), [ids[43]]);
+});
+
+test("the dlq commands find and redrive a subscription's paged-out dead letters", async () => {
+  const ids = await t.publish(await t.pair("cms"), numbered(COUNT));
+  await t.consume("cms", COUNT, { ack: 0, reason: "page 7 is missing" });
+  await pagedOut("cms.dlq");
+  const groups = await t.json("dlq groups --queue cms");
+  assert.deepEqual([groups.scanned, groups.total, groups.top.map((g) => [g.text, g.count])], [COUNT, COUNT, [["page # is missing", COUNT]]]);
+  assert.deepEqual((await t.json("dlq list --queue cms --count 100 --filter", groups.top[0].filter)).messages.map((m) => m.id), ids);
+  assert.deepEqual(await listed("dlq list --queue cms --count 100"), ids);
+  const found = await t.ask(`msg inspect ${ids[41]}`);
+  assert.deepEqual([found.queue, found.state], ["cms", "dead"]);
+  await t.json(`dlq redrive ${ids[40]} --queue cms`);
+  const admin = await t.client("cms", "admin");
+  const { result } = await admin.ask({ cmd: "dlq redrive", count: 5, filter: "key=k0" });
+  assert.deepEqual([result.state, result.moved], ["finished", 5]);
+  await admin.drop();
+  assert.equal((await t.json("dlq redrive --queue cms --all --dry-run")).redriven, COUNT - 6);
+  await t.json("dlq redrive --queue cms --all");
+  assert.deepEqual(await listed("msg list --queue cms --count 100"), ids);
+});
+
+const FAILED = { ack: 0, reason: "page 7 is missing" };
+
+/** Creates a topic and ordinary queues with these settings that are bound to it. */
+async function bound(topic, names, ...settings) {
+  await t.json(`topic create ${topic}`);
+  for (const name of names) {
+    await t.json(`queue create ${name}`, ...settings);
+    await t.json(`subscription bind ${name} --topic ${topic}`);
+  }
+}
+
+/** Each function gives the queue `name` COUNT paged-out dead letters in one storage form. */
+const FORMS = {
+  async own(name) {
+    await t.json(`queue create ${name}`);
+    await t.publish(name, numbered(COUNT));
+    await t.consume(name, COUNT, FAILED);
+    await pagedOut(name);
+  },
+  async subscription(name) {
+    await t.publish(await t.pair(name), numbered(COUNT));
+    await t.consume(name, COUNT, FAILED);
+    await pagedOut(`${name}.dlq`);
+  },
+  // The other queue's copies have the same ids. The dead letters that do not fit stay in their own queue.
+  async shared(name) {
+    await t.json(`queue create pool max-messages=${2 * COUNT - 30}`);
+    await bound("both", ["other", name], "dead-letter-queue=pool");
+    await t.publish("both", numbered(COUNT));
+    for (const queue of ["other", name]) {
+      await t.consume(queue, COUNT, FAILED);
+      await pagedOut("pool");
+    }
+  },
+};
+
+for (const [name, fill] of Object.entries(FORMS)) {
+  test(`the same dlq commands work for the storage form "${name}"`, async () => {
+    await fill(name);
+    const dlq = (line, ...more) => t.json(`dlq ${line} --queue ${name}`, ...more);
+    const ids = await listed(`dlq list --queue ${name}`);
+    assert.equal(ids.length, COUNT);
+    assert.deepEqual(await listed(`dlq list --queue ${name} --before ${ids[50]} --count 3`), ids.slice(47, 50));
+    const { total, top } = await dlq("groups");
+    assert.deepEqual([total, top[0].count], [COUNT, COUNT]);
+    assert.match((await t.ctl(`dlq get ${ids[30]} --queue ${name}`)).out, /page 7 is missing/);
+    assert.equal((await t.json(`msg history ${ids[30]} --queue ${name}`)).state, "dead");
+    await dlq(`delete ${ids[30]} --yes`);
+    await t.refused(4, /no such message/, `dlq delete ${ids[30]} --queue ${name} --yes`);
+    assert.equal((await dlq(`redrive ${ids[33]}`)).redriven, 1);
+    assert.equal((await dlq("purge --yes --filter key=k1")).purged, COUNT / 3);
+    assert.equal((await dlq("redrive --count 5")).redriven, 5);
+    const left = (2 * COUNT) / 3 - 7;
+    assert.deepEqual([(await dlq("redrive --all --dry-run")).redriven, (await dlq("purge --dry-run")).purged], [left, left]);
+    assert.equal((await dlq("redrive --all --filter text=other")).redriven, 0);
+    const task = await dlq("redrive --all --rate 300", "--filter", top[0].filter);
+    assert.deepEqual([task.moved, task.total, task.merged, task.remaining], [left, left, 0, 0]);
+    assert.equal((await dlq("purge --yes")).purged, 0);
+    assert.equal((await listed(`msg list --queue ${name}`)).length, left + 6);
+  });
+}
+
+test("the dlq commands need permission on a shared dead-letter queue, and the base protocol ignores it", async () => {
+  const ids = await listed("dlq list --queue other");
+  assert.equal(ids.length, COUNT);
+  for (const verb of ["list", "groups", "redrive --all", "purge --yes"]) await t.refused(7, /Specify the source queue/, `dlq ${verb} --queue pool`);
+  const withKey = async (username, ...rules) => t.client("other", "admin", { username, password: (await t.json(`key create ${username}`, ...rules)).secret });
+  const page = { cmd: "getdlqmsgs", after: "", count: 1 };
+  const requests = [{ ...page, details: true }, { cmd: "getdlqmsg", id: ids[0], details: true }, { cmd: "deldlqmsg", id: ids[0], details: true },
+    { cmd: "purge", state: "dlq", count: 1 }, { cmd: "dlq redrive", all: true, rate: 1 }];
+  const [live] = await t.publish("other", numbered(1));
+  const history = async (c, id) => (await c.ask({ cmd: "history", id, details: true })).state;
+  for (const c of [await t.client("other", "admin"), await withKey("narrow", "--allow", "other:manage")]) {
+    for (const request of requests) assert.equal((await c.ask(request)).code, 660, request.cmd);
+    assert.equal((await c.ask(page)).csv, "");
+    assert.deepEqual([await history(c, live), await history(c, ids[0])], ["waiting", undefined]);
+  }
+  const wide = await withKey("wide", "--allow", "*:manage");
+  assert.equal(await history(wide, ids[0]), "dead");
+  for (const request of requests) assert.equal((await wide.ask(request)).code, undefined, request.cmd);
+  await t.json("key set wide --allow other:manage");
+  assert.equal((await t.json("task list --queue other")).tasks[0].state, "cancelled");
+});
+
+test("a redrive fails if all of its dead letters are in flight", async () => {
+  await t.json("queue create busy-dead");
+  await t.json("queue create busy dead-letter-queue=busy-dead");
+  await t.publish("busy", numbered(1));
+  await t.consume("busy", 1, FAILED);
+  await (await t.client("busy-dead", "subscriber", { capacity: 1 })).message();
+  await t.refused(1, /remaining: 1 in flight/, "dlq redrive --queue busy --all");
+});
+
+test("msg move keeps the due times of paged-out messages, and reports what remains", async () => {
+  for (const name of ["early", "late"]) await t.json(`queue create ${name}`);
+  await t.publish("early", numbered(1));
+  await t.consume("early", 1, FAILED);
+  await t.publish("early", numbered(1));
+  await t.consume("early", 1, { ack: 0, retry: 600 });
+  await t.publish("early", numbered(COUNT).map((m) => ({ ...m, delay: 800 })));
+  await pagedOut("early");
+  const due = async (name, state) => (await t.ask(`msg search --queue ${name} --state ${state} --count 100`)).messages.map((m) => [m.id, m.ready_ms]);
+  const expected = [...await due("early", "retrying"), ...await due("early", "delayed")];
+  assert.match((await t.ctl("msg move --queue early --to late")).out, /91 of 91 .*remaining: 1 dead/);
+  assert.deepEqual(await due("late", "delayed"), expected);
+});
+
+test("moved copies of a topic message arrive or are counted as merged", async () => {
+  await bound("twins", ["left", "right"]);
+  await t.json("queue create joined");
+  await t.publish("twins", numbered(COUNT));
+  await t.json("msg move --queue left --to joined");
+  await pagedOut("joined");
+  const first = await t.json("msg move --queue right --to joined");
+  assert.equal(first.moved, COUNT);
+  // This move pages both copies in.
+  const second = await t.json("msg move --queue joined --to left");
+  assert.deepEqual([second.moved, second.remaining], [2 * COUNT - first.merged, 0]);
+  await t.consume("left", second.moved - second.merged);
+  assert.deepEqual(await listed("msg list --queue left"), []);
+  await until(() => new Set([1, 2, 3].map((id) => t.cluster.ctl(id, "cluster", "digest").digest ?? id)).size === 1);
+});

@@ -1,0 +1,211 @@
+// Tries each publish and retry setting through each protocol, and compares the effect with the protocols that
+// "queue explain" lists. Also tests the other rules of publish admission. Clients connect to a follower.
+import assert from "node:assert/strict";
+import { after, afterEach, before, test } from "node:test";
+import rhea from "rhea";
+import { Connection } from "../lib/amqp.mjs";
+import { Api } from "../lib/api.mjs";
+import * as batch from "../lib/batch.mjs";
+import { Client, Cluster, until } from "../lib/lib.mjs";
+import { HttpConnection, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
+
+const HOUR_MS = 3600000;
+let cluster, leader, node, key, api, amqp;
+let queues = 0;
+const clients = [];
+
+before(async () => {
+  cluster = await Cluster.up();
+  leader = await cluster.waitLeader();
+  node = cluster.info.nodes.find(({ id }) => id !== leader);
+  key = cluster.ctl(leader, "key", "create", "all", "--allow", "*:publish,consume,inspect,manage,admin");
+  api = new Api(cluster, node.id, key);
+  await until(async () => (await api.status("key/self")) === 200);
+  amqp = await Connection.open(node.amqp, { key });
+}, { timeout: 120000 });
+afterEach(() => Promise.all(clients.splice(0).map((client) => client.drop())));
+after(() => { amqp?.end(); return cluster?.down(); });
+
+async function create(settings = {}, noun = "queue", more = {}) {
+  const name = `q${++queues}`;
+  await api.ok(`${noun}/declare`, { name, settings, ...more });
+  return name;
+}
+
+async function logIn(queue, role, fields) {
+  const client = await until(() => Client.open(node.url + queue, cluster.ca));
+  clients.push(client);
+  client.loginReply = await client.ask({ username: key.id, password: key.secret, role, queuetype: "distribute", ...fields });
+  return client;
+}
+
+const show = (name) => api.ok("queue/show", { name });
+const first = async (queue, state) => (await api.ok("msg/search", { queue, state })).messages[0];
+const errorOf = (promise) => promise.then(() => undefined, (error) => error.message);
+const sqs = (action, parameters) => HttpConnection.once(node.sqs, sqsRequest(key, action, parameters));
+const smq = (method, queue, query, body) => HttpConnection.once(node.sqs, smqRequest(key, method, `/queues/${queue}/messages${query}`, body));
+const httpError = ({ status, text }) => (status < 300 ? undefined : text);
+const amqpMessage = ({ body, delay, ttl }) => ({ body, message_id: ++queues, ttl: ttl && 1000 * ttl, message_annotations: delay && { "x-opt-delivery-delay": 1000 * delay } });
+
+/** The ways to publish, as [protocol, name, send]. send(queue, { body, delay, ttl }) returns the error text, if any. */
+const PUBLISHERS = [
+  ["websocket", "request", async (q, m) => (await (await logIn(q, "publisher")).ask(m)).reason],
+  ["websocket", "login", async (q, m) => (await logIn(q, "publisher", m)).loginReply.reason],
+  ["websocket", "addmsg", async (q, m) => (await (await logIn(q, "admin")).ask({ cmd: "addmsg", ...m })).reason],
+  ["websocket-extended", "request", async (q, m) => (await (await logIn(q, "publisher", { extended: true })).ask(m)).reason],
+  ["websocket-extended", "batch", async (q, m) => (await batch.publish(await logIn(q, "publisher", { extended: true, batch: true }), [m]))[0].reason],
+  ["websocket-extended", "ack", async (q, m) => {
+    const consumer = await logIn(await withMessage(await create()), "subscriber", { extended: true, capacity: 1 });
+    return (await consumer.ask({ acks: [(await consumer.message()).id], publish: [{ to: q, ...m }] })).reason;
+  }],
+  ["sqs", "request", async (q, m) => httpError(await sqs("SendMessage", { QueueUrl: q, MessageBody: m.body, DelaySeconds: m.delay }))],
+  ["smq", "request", async (q, m) => httpError(await smq("POST", q, "", `<Message><MessageBody>${m.body}</MessageBody>${m.delay ? `<DelaySeconds>${m.delay}</DelaySeconds>` : ""}</Message>`))],
+  ["amqp", "link", async (q, m) => errorOf((await amqp.senderTo(q)).send(amqpMessage(m)))],
+  ["amqp", "relay", async (q, m) => errorOf((await amqp.relay()).send({ to: q, ...amqpMessage(m) }))],
+  ["amqp", "transaction", async (q, m) => {
+    const transaction = await (await amqp.coordinator()).declare();
+    transaction.send(await amqp.relay(), { to: q, ...amqpMessage(m) });
+    return errorOf(transaction.commit());
+  }],
+  ["amqp-restricted", "link", async (q, m) => errorOf((await amqp.sender(q)).send(amqpMessage(m)))],
+];
+
+async function withMessage(queue) {
+  assert.equal((await sqs("SendMessage", { QueueUrl: queue, MessageBody: "x" })).status, 200);
+  return queue;
+}
+
+const failByWebSocket = (extended) => async (q, rejects) => {
+  const consumer = await logIn(q, "subscriber", { extended, capacity: 1 });
+  assert.equal((await consumer.ask({ id: (await consumer.message()).id, ack: 0, ...(!rejects && { retry: true }) })).reason, undefined);
+};
+const failByAmqp = (prefix) => async (q, rejects) => {
+  const receiver = await amqp.receiver(q, { source: prefix + q });
+  await receiver.settle(await receiver.receive(), ...(rejects ? ["rejected"] : ["modified", { delivery_failed: true }]));
+};
+
+/** The ways to fail one delivery. fail(queue, rejects) rejects the message if the protocol can, or else returns it. */
+const CONSUMERS = [
+  ["websocket", "nack", failByWebSocket(false)],
+  ["websocket-extended", "nack", failByWebSocket(true)],
+  ["sqs", "lease", (q) => sqs("ReceiveMessage", { QueueUrl: q }).then(() => leaseEnd(q))],
+  ["smq", "lease", (q) => smq("GET", q, "").then(() => leaseEnd(q))],
+  ["amqp", "outcome", failByAmqp("")],
+  ["amqp-restricted", "outcome", failByAmqp("queues/")],
+];
+const leaseEnd = (q) => until(async () => !(await first(q, "in_flight")));
+
+const publishing = (bodies, hasEffect) => [PUBLISHERS, async (q, send) => {
+  for (const body of bodies) await send(q, { body });
+  return hasEffect(await show(q), q);
+}];
+const failing = (hasEffect, rejects) => [CONSUMERS, async (q, fail) => {
+  await fail(await withMessage(q), rejects);
+  return hasEffect(await show(q), q);
+}];
+const dueInMs = async (q) => (await first(q, "retrying") ?? await first(q, "delayed"))?.ready_ms - Date.now();
+
+/** Each row tests its first setting. The other settings make the effect visible. */
+const ROWS = [
+  [{ "delay-secs": 600 }, publishing(["a"], (s) => s.delayed === 1)],
+  [{ "max-message-bytes": 100 }, publishing(["a", "b".repeat(101)], (s) => s.messages === 1)],
+  [{ "max-messages": 1 }, publishing(["a", "b"], (s) => s.messages === 1)],
+  [{ "default-durability": 2 }, publishing(["a"], async (_, q) => (await first(q)).durability === 2)],
+  [{ "content-dedup": "yes" }, publishing(["a", "a", "b"], (s) => s.messages === 2)],
+  [{ "max-deliveries": 1 }, failing((s) => s.dead_letter === 1)],
+  [{ "max-retries": 1 }, failing((s) => s.dead_letter === 1)],
+  [{ "on-exhausted": "discard", "max-deliveries": 1 }, failing((s) => s.messages === 0)],
+  [{ "dead-letter-queue": "demo", "max-deliveries": 1 }, failing((s) => s.messages === 0)],
+  [{ "exhaust-on": "delivery", "max-deliveries": 1 }, failing((s) => s.dead_letter === 0)],
+  [{ "on-reject": "discard" }, failing((s) => s.messages === 0, true)],
+  [{ "retry-delay-secs": 3600 }, failing(async (_, q) => await dueInMs(q) > HOUR_MS / 2)],
+  [{ "retry-delay-max-secs": 36000, "retry-delay-secs": 36000 }, failing(async (_, q) => await dueInMs(q) > 2 * HOUR_MS)],
+];
+
+for (const [settings, [ways, hasEffect]] of ROWS) {
+  const [setting] = Object.keys(settings);
+  test(`${setting} takes effect in the protocols that the settings table lists`, async () => {
+    const { protocols } = (await api.ok("queue/explain", { name: "demo" })).settings.find(({ name }) => name === setting);
+    const effective = [];
+    for (const [protocol, name, use] of ways) {
+      if (await hasEffect(await create({ ...settings, "lease-secs": 0 }), use)) effective.push(`${protocol} ${name}`);
+    }
+    assert.deepEqual(effective, ways.filter(([protocol]) => protocols.includes(protocol)).map(([protocol, name]) => `${protocol} ${name}`));
+  });
+}
+
+test("content-dedup compares decoded bodies across protocols, unless a message has its own id", async () => {
+  const q = await create({ "content-dedup": "yes" });
+  const body = 'a "quoted"\nbödy';
+  for (const [, , send] of PUBLISHERS) assert.equal(await send(q, { body }), undefined);
+  await (await amqp.senderTo(q)).send({ body: rhea.message.data_section(Buffer.from(body)) });
+  const publisher = await logIn(q, "publisher");
+  assert.equal((await publisher.ask({ body: Buffer.from(body).toString("base64"), type: 2 })).id, (await first(q)).id);
+  assert.equal((await show(q)).messages, 1);
+  await publisher.ask({ body, dedupid: "own" });
+  assert.equal((await show(q)).messages, 2);
+});
+
+test("a delay that outlasts the message is rejected with both values, except in SQS and SMQ", async () => {
+  const q = await create({ "retention-secs": 600 });
+  for (const [protocol, name, send] of PUBLISHERS) {
+    assert.equal(await send(q, { body: "x", delay: 599, ttl: 600 }), undefined, name);
+    const error = await send(q, { body: "x", delay: 700 });
+    if (protocol === "sqs" || protocol === "smq") {
+      assert.equal(error, undefined);
+      continue;
+    }
+    assert.match(error, /retention-secs.* 700 s.* 600 s/, name);
+    assert.match(await send(q, { body: "x", delay: 50, ttl: 50 }), /time to live.* 50 s.* 50 s/, name);
+  }
+  assert.equal((await show(q)).messages, PUBLISHERS.length + 2);
+});
+
+test("a topic applies content-dedup, and the retention of the subscriptions that match", async () => {
+  const topic = await create({ "content-dedup": "yes" }, "topic");
+  const all = await create({}, "subscription", { topic });
+  const short = await create({ "retention-secs": 600 }, "subscription", { topic, kinds: "short" });
+  const sender = await amqp.senderTo(`topic://${topic}`);
+  const send = (subject, delay) => sender.send({ subject, ...amqpMessage({ body: subject, delay }) });
+  await assert.rejects(send("short", 700), /retention-secs.* 700 s.* 600 s/);
+  for (const [subject, delay] of [["long", 700], ["short", 500], ["short", 500]]) await send(subject, delay);
+  assert.deepEqual([(await show(all)).messages, (await show(short)).messages], [2, 1]);
+});
+
+test("the retention of a JMS subscriber does not keep a delayed message from other subscriptions", async () => {
+  const topic = await create({}, "topic");
+  const address = `topic://${topic}`;
+  await amqp.receiver("", { name: "durable", source: { address, durable: 2, expiry_policy: "never" } });
+  const sender = await amqp.senderTo(address);
+  const send = () => sender.send(amqpMessage({ body: "x", delay: 20 * 86400 }));
+  await assert.rejects(send(), /retention-secs.* 1728000 s.* 1209600 s/);
+  const other = await create({ "retention-secs": 30 * 86400 }, "subscription", { topic });
+  await send();
+  assert.equal((await show(other)).delayed, 1);
+});
+
+test("queue:// and topic:// reach a queue and a topic in both directions", async () => {
+  for (const source of ["queue://MOL.REQ.a", "topic://MOL.INFO"]) {
+    const receiver = await amqp.receiver("", { source });
+    await (await amqp.senderTo(source)).send({ body: "link" });
+    await (await amqp.relay()).send({ to: source, body: "relay" });
+    for (const body of ["link", "relay"]) assert.equal((await receiver.receive()).body, body);
+  }
+  await show("MOL.REQ.a");
+  await api.ok("topic/show", { name: "MOL.INFO" });
+});
+
+test("the scheduling fields of other AMQP brokers override delay-secs", async () => {
+  for (const fields of [
+    (ms) => ({ message_annotations: { "x-opt-scheduled-enqueue-time": new Date(ms) } }),
+    (ms) => ({ message_annotations: { _AMQ_SCHED_DELIVERY: ms } }),
+    (ms) => ({ application_properties: { other: 1, _AMQ_SCHED_DELIVERY: ms } }),
+  ]) {
+    const q = await create({ "delay-secs": 600 });
+    const sender = await amqp.senderTo(q);
+    await sender.send({ body: "later", ...fields(Date.now() + 5 * HOUR_MS) });
+    assert.equal(Math.round(await dueInMs(q) / HOUR_MS), 5);
+    await sender.send({ body: "now", ...fields(1) });
+    assert.equal((await show(q)).delayed, 1);
+  }
+});

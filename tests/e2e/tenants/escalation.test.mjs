@@ -1,0 +1,166 @@
+// Tests that a key cannot exceed its permissions through settings, that downloads and failed authentication leave a trace,
+// and that a client's text cannot control the operator's terminal.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { after, before, test } from "node:test";
+import { Connection } from "../lib/amqp.mjs";
+import { Api } from "../lib/api.mjs";
+import { Client, Cluster, printed, program, until } from "../lib/lib.mjs";
+import { HttpConnection, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
+
+let cluster;
+let leader;
+let api; // Connected to a follower.
+let node; // The addresses of that follower.
+
+before(async () => {
+  cluster = await Cluster.up();
+  leader = await cluster.waitLeader();
+  api = new Api(cluster, leader % 3 + 1);
+  node = cluster.info.nodes[api.nodeId - 1];
+  await api.ok("topic/create", { name: "a-topic" });
+  for (const name of ["a-queue", "victim"]) await api.ok("queue/create", { name });
+});
+after(() => cluster.down());
+
+const sqs = async (key, action, fields) => outcome(await HttpConnection.once(node.sqs, sqsRequest(key, action, fields)));
+const arn = (name) => `arn:aws:sqs:local:000000000000:${name}`;
+
+test("manage cannot change the settings that limit or delete a queue or an archive", async () => {
+  const manager = await api.withKey("manager", "a-*:publish,consume,inspect,manage");
+  const connections = ["max-tasks", "max-write-queue-bytes", "message-timeout-secs"];
+  const expected = {
+    queue: [...connections, "max-messages", "max-messages-memory", "log-level", "delete-unused-secs"],
+    topic: [...connections, "max-messages", "max-messages-memory", "archive-days", "archive-max-bytes"],
+  };
+  for (const [noun, names] of Object.entries(expected)) {
+    const name = `a-${noun}`;
+    const denied = [];
+    for (const [setting, value] of Object.entries((await api.ok(`${noun}/show`, { name })).settings)) {
+      const status = await manager.status(`${noun}/set`, { name, settings: { [setting]: value } });
+      if (status === 403) denied.push(setting);
+      else assert.equal(status, 200, setting);
+    }
+    assert.deepEqual(denied.sort(), names.sort());
+  }
+});
+
+test("a dead-letter or move target requires the publish permission", async () => {
+  for (const [permission, isAllowed] of [["manage", false], ["publish", true]]) {
+    const client = await api.withKey(`target-${permission}`, `a-*:publish,manage,admin victim:${permission}`);
+    const settings = { "dead-letter-queue": "victim" };
+    const Attributes = { RedrivePolicy: JSON.stringify({ deadLetterTargetArn: arn("victim"), maxReceiveCount: 1 }) };
+    const statuses = [
+      await client.status("queue/set", { name: "a-queue", settings }),
+      await client.status("queue/create", { name: "a-created", settings }),
+      await client.status("queue/declare", { name: "a-declared", settings }),
+      await client.status("msg/move", { queue: "a-queue", to: "victim" }),
+    ];
+    assert.deepEqual(statuses, Array(4).fill(isAllowed ? 200 : 403));
+    const outcomes = [
+      await sqs(client.key, "CreateQueue", { QueueName: "a-sqs", Attributes }),
+      await sqs(client.key, "SetQueueAttributes", { QueueUrl: `${node.sqs}/000000000000/a-queue`, Attributes }),
+      await sqs(client.key, "StartMessageMoveTask", { SourceArn: arn("a-queue"), DestinationArn: arn("victim") }),
+    ];
+    assert.deepEqual(outcomes.map((text) => /AccessDenied/.test(text)), Array(3).fill(!isAllowed), outcomes.join());
+  }
+});
+
+test("a queue that gets a limit is no longer deleted when unused, unless the command asks for that", async () => {
+  const c = await Connection.open(node.amqp_login, { key: api.key });
+  await c.sender("automatic");
+  c.end();
+  const unusedAfter = async (settings) => {
+    await api.ok("queue/set", { name: "automatic", settings });
+    return (await api.ok("queue/show", { name: "automatic" })).settings["delete-unused-secs"];
+  };
+  assert.equal(await unusedAfter({ "lease-secs": 5 }), 86400);
+  assert.equal(await unusedAfter({ "max-messages": 100 }), 0);
+  assert.equal(await unusedAfter({ "max-messages": 50, "delete-unused-secs": 600 }), 600);
+});
+
+test("the concurrent archive scans of a key and the operator all complete", async () => {
+  await api.administer("a-topic", { cmd: "addmsg", body: "archived", durability: 1 });
+  const reader = await api.at(leader).withKey("reader", "a-*:inspect");
+  const pages = await Promise.all([...Array(8).fill(reader), api.at(leader)].map((client) => client.ok("archive/find", { name: "a-topic" })));
+  assert.deepEqual(pages.map((page) => page.messages.length), Array(9).fill(1));
+});
+
+test("max-admin-jobs applies to searches, purges, tasks and archive scans", async () => {
+  const worker = await api.withKey("worker", "a-*:manage victim:manage"); // "victim" is the dead-letter queue.
+  const queue = "a-queue";
+  const requests = [
+    ["msg/search", { queue }], ["dlq/groups", { queue }], ["dlq/purge", { queue }], ["dlq/redrive", { queue, count: 1 }],
+    ["archive/find", { name: "a-topic" }],
+  ];
+  for (const [limit, expected] of [[1, 200], [0, 429]]) {
+    cluster.ctl(leader, "key", "set", "worker", `max-admin-jobs=${limit}`);
+    for (const request of requests) {
+      const { status, json } = await worker.ask(...request);
+      assert.equal(status, expected, request[0]);
+      if (status === 429) assert.match(json.error, /max-admin-jobs/);
+    }
+  }
+  await worker.ok("queue/show", { name: queue });
+});
+
+test("a download from any node is in the audit log before its first byte", async () => {
+  const taker = await api.withKey("taker", "*:admin");
+  const newest = async () => (await api.ok("admin/events", { request: { cmd: "audit", count: 1000 } })).events.at(-1);
+  for (const id of [api.nodeId, leader]) {
+    for (const [options, action] of [[[], "backup.download"], [["--with-archive"], "archive.download"]]) {
+      const response = await taker.at(id).open("POST", "/v1/control", { body: JSON.stringify({ argv: ["backup", "stream", ...options] }) });
+      let text = "";
+      response.on("data", (chunk) => { text += chunk.toString("latin1"); });
+      await until(() => text.includes('{"exit":0'));
+      const event = await newest();
+      assert.deepEqual([event.action, event.who, event.details], [action, "taker", { node: id }]);
+      await until(() => response.complete);
+    }
+  }
+  await taker.ok("cluster/invite", { id: 4, address: "127.0.0.1:1" });
+  assert.deepEqual((await newest()).details, { node: 4, address: "127.0.0.1:1" });
+  // An argument that is larger than an audit event must not stop the leader.
+  await taker.fetch("POST", "/v1/control", { body: JSON.stringify({ argv: ["backup", "stream", "--with-archive", "--queue", "\x01".repeat(9000)] }) });
+  assert.equal(cluster.leader(), leader);
+});
+
+test("every protocol counts and logs a failed authentication", async () => {
+  const logIn = async (url, { id, secret }) => {
+    const c = await Client.open(url, cluster.ca);
+    assert.equal((await c.ask({ username: id, password: secret, role: "publisher", queuetype: "distribute" })).code, 107);
+  };
+  const attempts = {
+    websocket: (key) => logIn(node.url, key),
+    control: (key) => logIn(`${new URL(node.url).origin}/$control`, key),
+    sqs: (key) => sqs(key, "ListQueues", {}),
+    smq: (key) => HttpConnection.once(node.sqs, smqRequest(key, "GET", "/queues")),
+    amqp: (key) => assert.rejects(Connection.open(node.amqp_login, { key })),
+    admin: (key) => new Api(cluster, api.nodeId, key).status("key/self"),
+  };
+  for (const [protocol, attempt] of Object.entries(attempts)) {
+    const id = protocol === "websocket" ? leader : api.nodeId;
+    const metrics = async () => (await fetch(`${cluster.info.nodes[id - 1].metrics}/metrics`)).text();
+    assert.ok((await metrics()).includes(`holdfast_auth_failures_total{protocol="${protocol}"} 0\n`));
+    await attempt({ id: `${protocol}-guesser`, secret: "guessed-secret" });
+    await until(async () => (await metrics()).includes(`holdfast_auth_failures_total{protocol="${protocol}"} 1\n`));
+    assert.match(cluster.run("logs", String(id)), new RegExp(`auth.failed protocol=${protocol} address=\\S*(127.0.0.1|::1)\\S* key=${protocol}-guesser `));
+  }
+  await attempts.amqp({ id: 'a"\n\u202e', secret: "guessed-secret" });
+  await attempts.amqp({ id: api.key.secret, secret: api.key.id });
+  const log = cluster.run("logs", String(api.nodeId));
+  assert.ok(log.includes('key="a\\"??"'));
+  for (const secret of ["guessed-secret", api.key.secret]) assert.ok(!log.includes(secret));
+});
+
+test("holdfastctl escapes a client's text, but pipes a body unchanged", async () => {
+  const text = "\x1b]0;title\x07\x9b\u202e";
+  const { id } = await api.administer("victim", { cmd: "addmsg", body: text, durability: 1 });
+  const get = ["--socket", node.socket, "msg", "get", id, "--queue", "victim"];
+  assert.ok(printed(...get).endsWith(`\n\n${text}\n`));
+  const json = printed(...get, "--json");
+  assert.doesNotMatch(json, /[\x1b\x9b\u202e]/);
+  assert.equal(JSON.parse(json).msg.body, text);
+  const onTerminal = execFileSync("python3", ["-c", "import pty, sys; pty.spawn(sys.argv[1:])", program("ctl", "holdfastctl"), ...get], { encoding: "utf8" });
+  assert.ok(onTerminal.includes("\\u001b]0;title\\u0007\\u009b\\u202e"), onTerminal);
+});

@@ -1,0 +1,256 @@
+/* Checks the queue "deep" (backlog.h). All its messages have durability 2.
+ *
+ *   fields-intact  A message is delivered with the body and the fields that were sent.
+ *   stays-deleted  A message does not return after SQS would have confirmed its delete.
+ *   purged         A purge leaves no message that was confirmed before the request.
+ *   no-circle      While a consumer is idle, no message is paged out to shared segments
+ *                  twice.
+ *   dead-limit     The dead-letter queue never exceeds its max-messages.
+ *   drained        No message waits at the end.
+ *   no-loss        A message exists until it can expire or a client tries to remove it.
+ *
+ * checker_order.c checks the order of deliveries, and checker_tasks.c checks the tasks. */
+#include "broker/internal.h"
+#include "tests/sim/client/client.h"
+#include "queue/message/message_history.h"
+#include "rpc/error.h"
+#include "tests/sim/segments.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+static uint32_t
+mix(uint32_t number)
+{
+    return number * 2654435761u >> 12;
+}
+
+/* Returns the message key, which is "a" for half of the messages and otherwise one of six
+ * other letters. */
+static uint8_t
+key_of(uint32_t number)
+{
+    return (uint8_t)(mix(number) % 2 == 1 ? 'a' : 'b' + mix(number) / 1000 % 6);
+}
+
+/* The body starts with the number. A tenth of the messages has no key. */
+struct blob *
+deep_body(uint32_t number, struct message_fields *fields)
+{
+    fields->body_size = (uint32_t)sizeof number + mix(number) / 10 % 100;
+    fields->key_size = mix(number) % 10 != 0;
+    struct blob *body = blob_new(fields->body_size + fields->key_size);
+    memset(body->data, key_of(number), body->size);
+    put_u32(body->data, number);
+    return body;
+}
+
+static uint32_t
+number_of(const struct sim *s, const struct deep_message *m)
+{
+    return (uint32_t)(m - s->deep->messages);
+}
+
+struct deep_message *
+deep_by_id(struct sim *s, const struct uuid *id)
+{
+    for (uint32_t number = s->deep->count; number > 0; number--)
+        if (uuid_compare(&s->deep->messages[number].id, id) == 0)
+            return &s->deep->messages[number];
+    sim_violation(s, "no-phantom: a client has the handle of an unknown message");
+}
+
+static void
+bind_id(struct sim *s, struct deep_message *m, const struct uuid *id)
+{
+    if (!uuid_is_zero(&m->id) && uuid_compare(&m->id, id) != 0)
+        sim_violation(s, "sent-once: b%u has two ids", number_of(s, m));
+    m->id = *id;
+}
+
+/* Checks the id, body and fields of a message, and returns the checker's record of it. */
+static struct deep_message *
+check_message(struct sim *s,
+              const struct uuid *id,
+              const struct blob *body,
+              const struct message_fields *fields)
+{
+    uint32_t number = body->size < sizeof number ? 0 : get_u32(body->data);
+    if (number == 0 || number > s->deep->count)
+        sim_violation(s, "no-phantom: the backlog has a message that was never sent");
+    struct deep_message *m = &s->deep->messages[number];
+    struct blob *sent = deep_body(number, &m->fields);
+    if (!slice_equal(blob_slice(sent), blob_slice(body)) ||
+        fields->key_size != m->fields.key_size ||
+        fields->priority != m->fields.priority ||
+        fields->delay_secs != m->fields.delay_secs ||
+        fields->ttl_ms != m->fields.ttl_ms)
+        sim_violation(s, "fields-intact: b%u has changed", number);
+    blob_put(sent);
+    bind_id(s, m, id);
+    return m;
+}
+
+static void
+reported_message(struct sim *s,
+                 const struct sim_client *c,
+                 const struct api_message *got)
+{
+    struct deep_message *m = check_message(s, &got->handle.id, got->body, &got->fields);
+    sim_log_client(s, "c%u has b%u, delivery %u", c->id, number_of(s, m),
+                   got->deliveries);
+    if (m->gone_us != 0 && m->gone_us < c->deep.asked_us)
+        sim_violation(s, "stays-deleted: b%u was deleted and is delivered again",
+                      number_of(s, m));
+    if (got->deliveries > DEEP_DELIVERIES)
+        sim_violation(s, "max-deliveries: b%u has delivery %u", number_of(s, m),
+                      got->deliveries);
+    s->counts.drained++;
+}
+
+/* SQS also confirms the delete of a message that does not exist. In MODE_CHAOS a crash can
+ * undo the removal of an expired message, which is not synced. */
+static void
+reported_delete(struct sim *s, struct deep_message *m, unsigned code)
+{
+    bool may_return = s->options.mode != MODE_KILLS &&
+                      (m->fields.ttl_ms != 0 || s->deep->retention_secs != 0);
+    sim_log_client(s, "delete of b%u: %u", number_of(s, m), code);
+    if (m->gone_us == 0 && (code == 0 || (code == FAILURE_GONE && !may_return)))
+        m->gone_us = s->now_us;
+}
+
+/* A message that was a dead letter during the purge may have been redriven since. */
+static void
+reported_purge(struct sim *s, const struct sim_conn *conn)
+{
+    const struct queue *q = state_queue_by_name(
+        replica_state(s->nodes[conn->leader].replica), slice_from_text(DEEP_QUEUE));
+    struct message_walk walk = walk_begin(q, WALK_LIVE);
+    for (const struct message *left; (left = walk_next(&walk)) != NULL;) {
+        struct deep_message *m = check_message(s, &left->id, left->body, &left->fields);
+        if (m->confirmed_us != 0 &&
+            m->confirmed_us < s->clients[conn->client].deep.asked_us &&
+            !msg_history_may_be_redriven(left))
+            sim_violation(s, "purged: b%u is left after a purge", number_of(s, m));
+    }
+}
+
+void
+deep_try_purge(struct sim *s, struct slice key)
+{
+    for (uint32_t number = 1; number <= s->deep->count; number++) {
+        struct deep_message *m = &s->deep->messages[number];
+        m->may_be_gone |= m->fields.key_size > 0 && key_of(number) == key.data[0];
+    }
+}
+
+void
+deep_purged(struct sim *s, const struct queue *q, const struct bulk *bulk)
+{
+    struct message_walk walk = walk_begin(q, WALK_LIVE);
+    for (const struct message *left; (left = walk_next(&walk)) != NULL;)
+        if (slice_equal(message_key(left), bulk->key) &&
+            uuid_compare(&left->id, &bulk->last) <= 0 &&
+            !msg_history_may_be_redriven(left))
+            sim_violation(s, "purged: b%u is left after a purge of its key",
+                          get_u32(left->body->data));
+}
+
+void
+deep_reported(struct sim *s,
+              const struct sim_conn *conn,
+              const struct api_request *reply)
+{
+    const struct sim_client *c = &s->clients[conn->client];
+    sim_log_client(s, "n%u -> c%u: backlog request %u: %u, %u messages", conn->node,
+                   c->id, reply->operation, reply->code, reply->message_count);
+    if (reply->code != 0)
+        return;
+    if (reply->operation == API_PURGE)
+        reported_purge(s, conn);
+    for (uint32_t i = 0; i < reply->message_count; i++)
+        reported_message(s, c, &reply->messages[i]);
+    for (uint32_t i = 0; i < reply->entries; i++) {
+        if (reply->operation == API_DELETE)
+            reported_delete(s, deep_by_id(s, &reply->handles[i].id),
+                            reply->results[i].code);
+        if (reply->operation != API_SEND || c->deep.first == 0 ||
+            reply->results[i].code != 0)
+            continue;
+        struct deep_message *m = &s->deep->messages[c->deep.first + i];
+        bind_id(s, m, &reply->results[i].id);
+        m->confirmed_us = s->now_us;
+    }
+}
+
+/* A consumer is idle if its long poll waits. If the queue has delivered nothing between the
+ * two page-outs, the page-in in between was useless, and the cycle could repeat forever. */
+void
+deep_check_shared(struct sim *s, const struct state *state, const struct message *m)
+{
+    const struct queue *q = m->queue;
+    if (strcmp(q->name, DEEP_QUEUE) != 0 || m->state != MESSAGE_WAITING ||
+        m->ready_ms > state->timestamp_ms || list_is_empty(&leader_queue_of(q)->polls))
+        return;
+    struct deep_message *known = &s->deep->messages[get_u32(m->body->data)];
+    if (known->was_shared && known->shared_floor_ms == state->epoch_floor_ms &&
+        known->shared_delivered == q->totals.delivered)
+        sim_violation(s,
+                      "no-circle: b%u is paged out to a shared segment again while a "
+                      "consumer is idle",
+                      number_of(s, known));
+    known->was_shared = true;
+    known->shared_floor_ms = state->epoch_floor_ms;
+    known->shared_delivered = q->totals.delivered;
+}
+
+static void
+count_copies(struct sim *s, const struct queue *q, uint8_t *copies)
+{
+    struct message_walk walk = walk_begin(q, WALK_ALL);
+    for (const struct message *m; (m = walk_next(&walk)) != NULL;)
+        copies[number_of(s, check_message(s, &m->id, m->body, &m->fields))]++;
+}
+
+void
+deep_check_state(struct sim *s, const struct state *state)
+{
+    const struct queue *q =
+        state_queue_by_name(state, slice_from_text(DEEP_DEAD_QUEUE));
+    if (q != NULL && s->deep->dead_max > 0 && q->counts.messages > s->deep->dead_max)
+        sim_violation(s,
+                      "dead-limit: the dead-letter queue has %" PRIu64
+                      " messages, but its limit is %u",
+                      q->counts.messages, s->deep->dead_max);
+}
+
+void
+deep_finish(struct sim *s, const struct state *state)
+{
+    uint8_t copies[DEEP_MESSAGES + 1] = {0};
+    const struct queue *q = state_queue_by_name(state, slice_from_text(DEEP_QUEUE));
+    if (q == NULL)
+        sim_violation(s, "final-state: there is no queue " DEEP_QUEUE);
+    const struct queue *source = pull_source(state, q);
+    if (q->counts.messages > q->counts.dead)
+        sim_violation(s,
+                      "drained: %" PRIu64
+                      " messages of the backlog were never consumed, "
+                      "and %" PRIu64 " of them are paged out",
+                      q->counts.messages - q->counts.dead,
+                      q->counts.paged - q->counts.paged_dead);
+    count_copies(s, q, copies);
+    if (source != q)
+        count_copies(s, source, copies);
+    for (uint32_t number = 1; number <= s->deep->count; number++) {
+        const struct deep_message *m = &s->deep->messages[number];
+        if (copies[number] == 0 && m->confirmed_us != 0 && !m->may_be_gone)
+            sim_violation(s, "no-loss: b%u is lost", number);
+        if (copies[number] > (m->gone_us == 0))
+            sim_violation(s, "%s: b%u exists %u times",
+                          m->gone_us == 0 ? "sent-once" : "stays-deleted", number,
+                          copies[number]);
+    }
+    tasks_finish(s, source);
+}

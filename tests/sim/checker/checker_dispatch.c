@@ -1,0 +1,188 @@
+/* Pauses queues, gives the queue of the AMQP links an ack timeout and a low delivery limit, and
+ * checks the effects. The file also implements the mutants that break these rules.
+ *
+ *   queue-paused    No record delivers a message of a paused queue.
+ *   ack-timeout     No message times out early, and none stays in flight long after its timeout.
+ *   shared-loss     The end of a link that has received several messages dead-letters none.
+ *   node-loss       The loss of a node is not a failed delivery for any of its links.
+ *   max-deliveries  A message exceeds the delivery limit only after a shared loss. */
+#include "broker/delivery/ack_timeout.h"
+#include "broker/gateways.h"
+#include "broker/internal.h"
+#include "broker/delivery/isolation.h"
+#include "broker/delivery/session.h"
+#include "tests/sim/client/client.h"
+#include "tests/sim/mutant/mutant.h"
+#include "queue/message/message_history.h"
+
+#include <string.h>
+
+#define ACK_TIMEOUT_SECS 1
+#define LATE_MS          500 /* The tolerance for a timeout that is handled late. */
+
+bool
+dispatch_has_ack_timeout(const struct sim *s)
+{
+    return s->options.world % 3 == 1;
+}
+
+static uint64_t
+max_deliveries(const struct sim *s)
+{
+    return s->options.world % 7 < 3 ? 1 + s->options.world % 7 : LINKS_DELIVERIES;
+}
+
+static void
+pause_or_resume(struct sim *s, struct sim_node *n, const char *name)
+{
+    const struct queue *q =
+        state_queue_by_name(replica_state(n->replica), slice_from_text(name));
+    if (q == NULL || (s->is_stopping && !q->is_paused))
+        return;
+    if (s->is_stopping || sim_chance(s, q->is_paused ? 300 : 60))
+        broker_pause_queue(replica_broker(n->replica), q, !q->is_paused);
+}
+
+void
+dispatch_operate(struct sim *s)
+{
+    struct sim_node *n = sim_leader(s);
+    struct slice name = slice_from_text(LINKS_QUEUE);
+    if (n == NULL || replica_is_transferring(n->replica))
+        return;
+    const struct queue *q = state_queue_by_name(replica_state(n->replica), name);
+    struct record_settings_set set = {
+        3,
+        {{SETTING_MAX_DELIVERIES, max_deliveries(s)},
+         {SETTING_ACK_TIMEOUT_SECS, dispatch_has_ack_timeout(s) ? ACK_TIMEOUT_SECS : 0},
+         {SETTING_DISPATCH, DISPATCH_ROUND_ROBIN}}};
+    uint64_t batch;
+    if (q != NULL && q->settings[SETTING_DISPATCH] != DISPATCH_ROUND_ROBIN &&
+        broker_set_settings(replica_broker(n->replica), name, &set, &batch) != ST_OK)
+        sim_violation(s, "the settings of the links' queue are rejected");
+    if (s->options.world % 4 == 1) {
+        pause_or_resume(s, n, LINKS_QUEUE);
+        pause_or_resume(s, n, PULL_QUEUE);
+    }
+    sim_node_wake(s, n);
+}
+
+void
+dispatch_check_delivery(struct sim *s, const struct message *m)
+{
+    if (!queue_delivers(m->queue))
+        sim_violation(s, "queue-paused: a message of %s is delivered", m->queue->name);
+    if (strcmp(m->queue->name, LINKS_QUEUE) == 0 &&
+        message_attempts(m) >= LINKS_DELIVERIES && m->delivery.shared_losses == 0)
+        sim_violation(
+            s, "max-deliveries: a message gets delivery %u without a shared loss",
+            m->deliveries + 1);
+}
+
+void
+dispatch_check_return(struct sim *s,
+                      const struct message *m,
+                      const struct record_return *back,
+                      uint64_t now_ms)
+{
+    if (back->history_kind != MSG_HISTORY_TIMED_OUT)
+        return;
+    if (m->queue->leader != NULL)
+        links_timed_out(s, &m->id);
+    uint64_t since_ms = m->history == NULL
+                            ? m->delivery.first_ms
+                            : m->history->events[m->history->count - 1].at_ms;
+    if (now_ms < since_ms + 1000 * ACK_TIMEOUT_SECS)
+        sim_violation(s, "ack-timeout: a message times out after %llu ms",
+                      (unsigned long long)(now_ms - since_ms));
+}
+
+void
+dispatch_check_overdue(struct sim *s,
+                       const struct state *state,
+                       const struct sim_epoch *epoch)
+{
+    const struct queue *q = state_queue_by_name(state, slice_from_text(LINKS_QUEUE));
+    if (q == NULL || q->leader == NULL || q->settings[SETTING_ACK_TIMEOUT_SECS] == 0)
+        return;
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
+         n = tree_next(n)) {
+        const struct list_node *first =
+            list_first(&CONTAINER_OF(n, struct session, in_session_order)->unacked);
+        if (first == NULL)
+            continue;
+        const struct message *m = CONTAINER_OF(first, struct message, in_unacked);
+        uint64_t since_ms = max_u64(m->delivered_ms, epoch->began_ms);
+        uint64_t due_ms = max_u64(since_ms + 1000 * ACK_TIMEOUT_SECS, q->changed_ms);
+        if (sim_elapsed_ms(epoch, due_ms, state->timestamp_ms) > LATE_MS)
+            sim_violation(s, "ack-timeout: a message is in flight after its timeout");
+    }
+}
+
+WRAPPED(session_end_link);
+
+void
+__wrap_session_end_link(struct broker *b, struct client *c)
+{
+    const struct queue *q = c->lq->queue;
+    uint64_t dead = q->counts.dead;
+    uint32_t received = 0;
+    LIST_FOREACH (node, &c->consumer->session->unacked) {
+        const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        received += m->sent_seq != 0 && !m->is_unseen;
+    }
+    if (mutant_breaks(BROKEN_NODE_LOSS))
+        c->consumer->link_end = LINK_END_CLIENT_LOST;
+    __real_session_end_link(b, c);
+    if (received > 1 && q->counts.dead > dead)
+        sim_violation(checker_world(),
+                      "shared-loss: a link with %u messages ends and dead-letters some",
+                      received);
+}
+
+WRAPPED(broker_close_origin);
+
+void
+__wrap_broker_close_origin(struct broker *b, uint16_t origin)
+{
+    const struct queue *q = state_queue_by_name(b->state, slice_from_text(LINKS_QUEUE));
+    uint64_t failed = q == NULL ? 0 : q->totals.failed;
+    __real_broker_close_origin(b, origin);
+    if (q != NULL && q->totals.failed > failed)
+        sim_violation(checker_world(),
+                      "node-loss: the loss of a node counts as a failed delivery");
+}
+
+/* --- Mutants --- */
+
+WRAPPED(dispatch);
+WRAPPED(ack_timeouts_expire);
+WRAPPED(isolation_requeue_lost);
+
+void
+__wrap_dispatch(struct broker *b, struct leader_queue *lq)
+{
+    bool is_paused = lq->queue->is_paused;
+    lq->queue->is_paused = is_paused && !mutant_breaks(BROKEN_QUEUE_PAUSE);
+    __real_dispatch(b, lq);
+    lq->queue->is_paused = is_paused;
+}
+
+void
+__wrap_ack_timeouts_expire(struct broker *b, struct leader_queue *lq)
+{
+    uint64_t *secs = &lq->queue->settings[SETTING_ACK_TIMEOUT_SECS];
+    *secs += mutant_breaks(BROKEN_ACK_TIMEOUT);
+    __real_ack_timeouts_expire(b, lq);
+    *secs -= mutant_breaks(BROKEN_ACK_TIMEOUT);
+}
+
+uint64_t
+__wrap_isolation_requeue_lost(struct broker *b,
+                              struct message *m,
+                              bool is_alone,
+                              uint8_t kind)
+{
+    return __real_isolation_requeue_lost(
+        b, m, is_alone || mutant_breaks(BROKEN_SHARED_LOSS), kind);
+}

@@ -1,0 +1,214 @@
+/* Checks the leader's choice of the next message (order, key-order, key-limit, fair, not-late) when it
+ * assigns or leases a message. The rules are deliberately duplicated here, so that a
+ * change in the broker cannot go unnoticed. */
+#include "tests/sim/checker/checker.h"
+
+#include "tests/sim/backlog.h"
+#include "tests/sim/bindings.h"
+#include "broker/internal.h"
+#include "tests/sim/client/client.h"
+#include "tests/sim/links.h"
+#include "tests/sim/outputs.h"
+#include "tests/sim/pull.h"
+#include "queue/message/leased.h"
+#include "queue/message/message_history.h"
+#include "queue/message/waiting.h"
+#include "tests/sim/segments.h"
+#include "tests/sim/topics.h"
+
+#include <string.h>
+
+/* The order is not checked in larger queues, because the scan would be too slow. */
+#define SCAN_MAX 500
+
+static struct sim *world; /* A process runs one simulation. */
+
+void
+checker_watch_order(struct sim *s)
+{
+    world = s;
+}
+
+struct sim *
+checker_world(void)
+{
+    return world;
+}
+
+bool
+order_precedes(const struct queue *q, const struct message *a, const struct message *b)
+{
+    if (q->settings[SETTING_KEY_MODE] == KEY_MODE_ORDERED)
+        return a->order < b->order;
+    if (a->fields.priority != b->fields.priority)
+        return a->fields.priority < b->fields.priority;
+    if (a->ready_ms != b->ready_ms)
+        return a->ready_ms < b->ready_ms;
+    return a->order < b->order;
+}
+
+static void
+check_order(const struct message *m, uint64_t now_ms)
+{
+    struct message_walk walk = walk_begin(m->queue, WALK_LIVE);
+    /* A segment is sorted, so only its first message must be checked. */
+    for (const struct message *other; (other = walk_next(&walk)) != NULL;
+         walk_skip_segment(&walk)) {
+        if (other->state == MESSAGE_WAITING && other->ready_ms <= now_ms &&
+            order_precedes(m->queue, other, m) &&
+            !selective_may_overtake(world, m, other))
+            sim_violation(world,
+                          "order: the message with order %llu is delivered before the "
+                          "waiting message with order %llu",
+                          (unsigned long long)m->order,
+                          (unsigned long long)other->order);
+    }
+}
+
+void __real_message_assign(struct state *s,
+                           struct message *m,
+                           struct session *to,
+                           uint64_t now_ms);
+void __wrap_message_assign(struct state *s,
+                           struct message *m,
+                           struct session *to,
+                           uint64_t now_ms);
+
+void
+__wrap_message_assign(struct state *s,
+                      struct message *m,
+                      struct session *to,
+                      uint64_t now_ms)
+{
+    if (s->undo_log != NULL &&
+        m->queue->counts.messages - m->queue->counts.dead <= SCAN_MAX)
+        check_order(m, now_ms);
+    if (s->undo_log != NULL)
+        selective_check_assignment(world, m, to);
+    if (m->fields.ttl_ms != 0 && now_ms >= m->fields.received_ms + LINKS_TTL_MS)
+        sim_violation(world, "not-late: a message is delivered after its time to live");
+    if (consumer_of(to) != NULL && consumer_of(to)->client != NULL)
+        unresponsive_check_delivery(world, s, consumer_of(to)->client->origin);
+    dispatch_check_delivery(world, m);
+    __real_message_assign(s, m, to, now_ms);
+}
+
+static uint32_t
+count_leased(const struct message *of_key)
+{
+    uint32_t count = 0;
+    if (of_key->fields.key_size == 0)
+        return 0; /* A message without a key counts as having a unique key. */
+    for (struct message *m = leased_first(of_key->queue); m != NULL; m = leased_next(m))
+        count += slice_equal(message_key(m), message_key(of_key));
+    return count;
+}
+
+/* Checks a delivery against the other messages with the same key. In `ordered` mode, the
+ * earlier ones must be in the same reply, so their leases end at the same time. */
+static void
+check_key_order(const struct message *m,
+                const struct record_lease *lease,
+                uint64_t now_ms)
+{
+    const struct queue *q = m->queue;
+    uint64_t mode = q->settings[SETTING_KEY_MODE];
+    struct message_walk walk = walk_begin(q, WALK_LIVE);
+    for (const struct message *other; (other = walk_next(&walk)) != NULL;) {
+        bool is_waiting = other->state == MESSAGE_WAITING;
+        bool is_ahead = mode == KEY_MODE_ORDERED
+                            ? is_waiting || other->until_ms != lease->until_ms
+                            : is_waiting && other->ready_ms <= now_ms;
+        if (is_ahead && order_precedes(q, other, m) &&
+            slice_equal(message_key(other), message_key(m)))
+            sim_violation(
+                world,
+                "key-order: the message of %s with order %llu is delivered before "
+                "the one with order %llu",
+                q->name, (unsigned long long)m->order,
+                (unsigned long long)other->order);
+    }
+    if (mode == KEY_MODE_LIMIT && count_leased(m) >= q->settings[SETTING_KEY_LIMIT])
+        sim_violation(world, "key-limit: a key of %s exceeds its limit", q->name);
+}
+
+/* Returns true if the dispatch rule may hold m back. The order between keys is then
+ * approximate. The broker's clock can be somewhat ahead of now_ms. */
+static bool
+may_wait_for_segment(const struct message *m, uint64_t now_ms)
+{
+    const struct queue *q = m->queue;
+    return backlog_precedes(backlog_first_due(q, slice_of(NULL, 0), now_ms + 1000),
+                            m) ||
+           backlog_precedes(backlog_first_due(q, message_key(m), now_ms + 1000), m);
+}
+
+static void
+check_fair(const struct message *m, uint64_t now_ms)
+{
+    const struct message *other = waiting_first(m->queue);
+    for (; other != NULL; other = waiting_next(other))
+        if (other->ready_ms <= now_ms && other->fields.priority == m->fields.priority &&
+            count_leased(other) < count_leased(m) &&
+            !may_wait_for_segment(other, now_ms))
+            sim_violation(
+                world,
+                "fair: a key with %u in-flight messages is served before a key with %u",
+                count_leased(m), count_leased(other));
+}
+
+/* Retention and the time to live start when the message is accepted, or at most a second
+ * after its last redrive. */
+static void
+check_retention(const struct message *m, uint64_t now_ms)
+{
+    bool is_deep = strcmp(m->queue->name, DEEP_QUEUE) == 0;
+    if (bound_queue_named(m->queue->name) != BOUND_QUEUES ||
+        strcmp(m->queue->name, MOVE_QUEUE) == 0)
+        return; /* These queues have no retention. */
+    uint64_t keep_ms = 1000 * (is_deep ? world->deep->retention_secs
+                                       : pull_world(world).retention_secs);
+    if (m->fields.ttl_ms != 0 && (keep_ms == 0 || m->fields.ttl_ms < keep_ms))
+        keep_ms = m->fields.ttl_ms;
+    uint64_t since_ms = m->fields.received_ms;
+    for (uint8_t i = 0; m->history != NULL && i < m->history->count; i++)
+        if (m->history->events[i].kind == MSG_HISTORY_REDRIVEN)
+            since_ms = m->history->events[i].at_ms + 1000;
+    if (keep_ms != 0 && now_ms > since_ms + keep_ms)
+        sim_violation(
+            world, "not-late: a message is delivered %llu ms after its retention ended",
+            (unsigned long long)(now_ms - since_ms - keep_ms));
+}
+
+void __real_message_lease(struct state *s,
+                          struct message *m,
+                          const struct record_lease *lease,
+                          uint64_t now_ms);
+void __wrap_message_lease(struct state *s,
+                          struct message *m,
+                          const struct record_lease *lease,
+                          uint64_t now_ms);
+
+void
+__wrap_message_lease(struct state *s,
+                     struct message *m,
+                     const struct record_lease *lease,
+                     uint64_t now_ms)
+{
+    uint64_t mode = m->queue->settings[SETTING_KEY_MODE];
+    if (s->undo_log != NULL && mode == KEY_MODE_NONE)
+        check_order(m, now_ms);
+    if (s->undo_log != NULL && mode != KEY_MODE_NONE && m->fields.key_size > 0)
+        check_key_order(m, lease, now_ms);
+    if (s->undo_log != NULL && mode == KEY_MODE_FAIR)
+        check_fair(m, now_ms);
+    if (!m->queue->is_dedicated)
+        check_retention(m, now_ms);
+    else if (s->undo_log != NULL)
+        topics_check_delivery(world, m);
+    /* On a follower, the lease of a durability-0 message is not a delivery. It repeats an
+     * earlier lease for a leadership transfer. */
+    if (s->undo_log != NULL || m->fields.durability > 0)
+        dispatch_check_delivery(world, m);
+    __real_message_lease(s, m, lease, now_ms);
+}

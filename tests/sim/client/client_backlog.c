@@ -1,0 +1,284 @@
+/* Simulated clients that build up a backlog and drain it (backlog.h). They use the API
+ * requests of SQS and SMQ, with several messages in each request. */
+#include "tests/sim/client/client.h"
+
+#include "base/mem.h"
+#include "broker/admin/task.h"
+#include "queue/message/bulk.h"
+
+#include <assert.h>
+#include <string.h>
+
+void
+deep_open(struct sim *s)
+{
+    struct deep *d = s->deep = mem_calloc(1, sizeof *d);
+    d->key_mode = (enum key_mode)sim_range(s, KEY_MODE_NONE, KEY_MODE_FAIR);
+    d->has_dead_queue = sim_chance(s, 400);
+    d->dead_max = sim_chance(s, 500) ? (uint32_t)sim_range(s, 1, 8) : 0;
+    d->has_spare_queue = sim_chance(s, 250);
+    d->retention_secs = sim_chance(s, 150) ? (uint32_t)sim_range(s, 2, 5) : 0;
+    d->variety = sim_chance(s, 300) ? 0 : (uint32_t)sim_range(s, 50, 400);
+    d->failures = (uint32_t)sim_range(s, 100, 600);
+    if (sim_chance(s, 250))
+        d->purge_us = sim_range(s, 3000000, 12000000);
+    d->phase_ends_us = sim_range(s, 2000000, 5000000);
+}
+
+/* --- The operator, which calls the leader directly and repeats lost changes --- */
+
+static const struct queue *
+queue_of(const struct sim_node *n, const char *name)
+{
+    return state_queue_by_name(replica_state(n->replica), slice_from_text(name));
+}
+
+static void
+create_queue(const struct deep *d, struct sim_node *n, const char *name)
+{
+    struct queue_spec spec = {.name = slice_from_text(name)};
+    const struct queue *dead = queue_of(n, DEEP_DEAD_QUEUE);
+    uint64_t batch;
+    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    if (strcmp(name, DEEP_QUEUE) == 0) {
+        spec.settings[SETTING_DEAD_LETTER_QUEUE] = dead == NULL ? 0 : dead->number;
+        spec.settings[SETTING_MAX_DELIVERIES] = DEEP_DELIVERIES;
+        spec.settings[SETTING_RETENTION_SECS] = d->retention_secs;
+        spec.settings[SETTING_KEY_MODE] = d->key_mode;
+        spec.settings[SETTING_KEY_LIMIT] = DEEP_KEY_LIMIT;
+    } else if (strcmp(name, DEEP_DEAD_QUEUE) == 0 && d->dead_max > 0) {
+        spec.settings[SETTING_MAX_MESSAGES] = d->dead_max;
+        spec.settings[SETTING_MAX_MESSAGES_MEMORY] = 3000;
+    }
+    (void)!broker_create_queue(replica_broker(n->replica), &spec, &batch);
+}
+
+/* Starts a task that returns dead letters to the queue, often only those of one key. */
+static void
+start_task(struct sim *s, struct sim_node *n)
+{
+    bool is_move = s->deep->has_dead_queue && sim_chance(s, 500);
+    /* The checker could not tell which of two tasks has moved a message. */
+    const struct queue *other = queue_of(n, is_move ? DEEP_QUEUE : DEEP_DEAD_QUEUE);
+    if (other != NULL &&
+        task_running(other, is_move ? TASK_REDRIVE : TASK_MOVE) != NULL)
+        return;
+    const struct task_spec spec = {
+        .kind = is_move ? TASK_MOVE : TASK_REDRIVE,
+        .rate = sim_chance(s, 500) ? 0 : (uint32_t)sim_range(s, 30, 100),
+        .key = slice_of(&"ab"[sim_range(s, 0, 1)], sim_range(s, 0, 1)),
+    };
+    (void)!broker_start_task(replica_broker(n->replica),
+                             queue_of(n, is_move ? DEEP_DEAD_QUEUE : DEEP_QUEUE),
+                             &spec);
+}
+
+/* Runs one step of a purge of the messages with a rare key. The purge ends with its
+ * leader epoch. */
+static void
+purge_key(struct sim *s, struct sim_node *n)
+{
+    struct deep *d = s->deep;
+    struct bulk_result result;
+    if (d->bulk_epoch != n->epoch) {
+        d->bulk = (struct bulk){.states = BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT,
+                                .key = slice_of(&"cd"[sim_range(s, 0, 1)], 1)};
+        d->bulk_epoch = n->epoch;
+    }
+    deep_try_purge(s, d->bulk.key);
+    enum status st = broker_bulk(replica_broker(n->replica),
+                                 slice_from_text(DEEP_QUEUE), &d->bulk, false, &result);
+    if (st == ST_AGAIN)
+        return;
+    if (st != ST_OK || !result.has_more)
+        d->bulk_epoch = 0;
+    if (st != ST_OK)
+        return;
+    d->bulk.has_after = d->bulk.has_last = true;
+    d->bulk.after = result.seen;
+    d->bulk.last = result.last;
+    if (!result.has_more)
+        deep_purged(s, queue_of(n, DEEP_QUEUE), &d->bulk);
+}
+
+static void
+operate(struct sim *s, struct sim_node *n)
+{
+    const struct deep *d = s->deep;
+    uint64_t batch;
+    if (d->has_dead_queue && queue_of(n, DEEP_DEAD_QUEUE) == NULL)
+        create_queue(d, n, DEEP_DEAD_QUEUE);
+    if (queue_of(n, DEEP_QUEUE) == NULL)
+        create_queue(d, n, DEEP_QUEUE);
+    else if (d->has_spare_queue && queue_of(n, DEEP_SPARE_QUEUE) == NULL)
+        create_queue(d, n, DEEP_SPARE_QUEUE);
+    else if (d->has_spare_queue && sim_chance(s, 40))
+        (void)!broker_delete_queue(replica_broker(n->replica),
+                                   slice_from_text(DEEP_SPARE_QUEUE), &batch);
+    else if (d->bulk_epoch == n->epoch || sim_chance(s, 15))
+        purge_key(s, n);
+    else if (sim_chance(s, 60))
+        start_task(s, n);
+    sim_node_wake(s, n);
+}
+
+/* --- The publisher --- */
+
+static struct api_request *
+new_request(const struct sim_client *c,
+            enum api_operation operation,
+            const char *name,
+            uint64_t entries)
+{
+    struct api_request *request = api_request_new(
+        operation, c->conn->number, slice_from_text(name), (uint8_t)entries);
+    assert(request != NULL);
+    return request;
+}
+
+static void
+fill_send(struct sim *s, uint32_t number, struct api_send *send)
+{
+    struct message_fields *f = &send->publish.fields;
+    uint32_t variety = s->deep->variety;
+    send->publish.body = deep_body(number, f);
+    f->type = BODY_TEXT;
+    f->priority = message_fields_default().priority;
+    if (sim_chance(s, variety))
+        f->priority = (uint8_t)(sim_chance(s, 500) ? 1 : MESSAGE_PRIORITIES);
+    if (sim_chance(s, variety / 2))
+        f->delay_secs = (uint32_t)sim_range(s, 1, 3);
+    if (sim_chance(s, variety / 2))
+        f->ttl_ms = (uint32_t)sim_range(s, 500, 6000);
+    send->publish.uses_default_delay = false;
+}
+
+/* Creates the publisher's next request, or returns NULL if it has nothing to send. */
+static struct api_request *
+publish(struct sim *s, struct sim_client *c)
+{
+    struct deep *d = s->deep;
+    if (d->purge_us != 0 && s->now_us >= d->purge_us) {
+        d->purge_us = 0;
+        d->is_purging = true;
+        for (uint32_t number = 1; number <= d->count; number++)
+            d->messages[number].may_be_gone = true;
+        return new_request(c, API_PURGE, DEEP_QUEUE, 0);
+    }
+    bool is_spare = d->has_spare_queue && sim_chance(s, 200);
+    uint64_t count = sim_range(s, 1, 12);
+    if (d->count + count > DEEP_MESSAGES)
+        return NULL;
+    struct api_request *request =
+        new_request(c, API_SEND, is_spare ? DEEP_SPARE_QUEUE : DEEP_QUEUE, count);
+    c->deep.first = is_spare ? 0 : d->count + 1;
+    for (uint32_t i = 0; i < count; i++) {
+        struct api_send *send = &request->send[i];
+        fill_send(s, is_spare ? 0 : ++d->count, send);
+        if (!is_spare)
+            d->messages[d->count] = (struct deep_message){
+                .fields = send->publish.fields,
+                .may_be_gone = d->is_purging || d->retention_secs != 0 ||
+                               send->publish.fields.ttl_ms != 0};
+    }
+    return request;
+}
+
+/* --- The consumers --- */
+
+static struct api_request *
+settle(struct sim *s,
+       const struct sim_client *c,
+       enum api_operation operation,
+       const struct api_receipt_handle *handles,
+       uint8_t count)
+{
+    struct api_request *request = new_request(c, operation, DEEP_QUEUE, count);
+    request->flags = API_ACCEPTS_OVERDUE;
+    if (operation == API_DELETE)
+        request->flags |= API_ACCEPTS_OLD_HANDLE;
+    memcpy(request->handles, handles, count * sizeof *handles);
+    for (uint8_t i = 0; operation == API_DELETE && i < count; i++)
+        deep_by_id(s, &handles[i].id)->may_be_gone = true;
+    return request;
+}
+
+/* Creates a consumer's next request, or returns NULL if it has nothing to do. The
+ * consumer deletes, releases or abandons the messages of each reply together. An
+ * abandoned message blocks its key until the lease ends. */
+static struct api_request *
+consume(struct sim *s, struct sim_client *c)
+{
+    struct deep_client *k = &c->deep;
+    uint8_t count = k->handle_count;
+    k->handle_count = 0;
+    if (count > 0 && (s->is_stopping || !sim_chance(s, s->deep->failures)))
+        return settle(s, c, API_DELETE, k->handles, count);
+    if (count > 0 && sim_chance(s, 700))
+        return settle(s, c, API_EXTEND, k->handles, count);
+    if (count > 0 && k->old_count == 0) {
+        memcpy(k->old, k->handles, sizeof k->old);
+        k->old_count = count;
+        k->old_us = s->now_us + sim_range(s, 1000000, 3000000);
+    }
+    if (k->old_count > 0 && s->now_us >= k->old_us) {
+        count = k->old_count;
+        k->old_count = 0;
+        return settle(s, c, API_DELETE, k->old, count);
+    }
+    if (!s->deep->is_draining && !s->is_stopping)
+        return NULL;
+    struct api_request *request =
+        new_request(c, API_RECEIVE, DEEP_QUEUE, sim_range(s, 1, 10));
+    request->has_lease = request->has_wait = true;
+    request->lease_secs = 1;
+    request->wait_secs = s->is_stopping || sim_chance(s, 700) ? 2 : 0;
+    return request;
+}
+
+void
+deep_wake(struct sim *s, struct sim_client *c)
+{
+    struct deep *d = s->deep;
+    struct deep_client *k = &c->deep;
+    struct sim_node *leader = sim_leader(s);
+    uint64_t end_us = s->options.duration_ms * 1000 + SIM_QUIET_US - 2000000;
+    c->is_gone = s->now_us >= (k->is_publisher ? c->leave_us : end_us);
+    if (c->is_gone || (k->conn != 0 && s->now_us > k->asked_us + 3000000))
+        client_drop(s, c);
+    if (c->is_gone)
+        return;
+    if (s->now_us >= d->phase_ends_us) {
+        d->is_draining = !d->is_draining;
+        d->phase_ends_us = s->now_us + sim_range(s, 500000, 3000000);
+    }
+    if (k->is_publisher && leader != NULL && !replica_is_transferring(leader->replica))
+        operate(s, leader);
+    if (c->conn == NULL) {
+        k->conn = 0;
+        c->conn = sim_conn_open(s, c->id);
+    }
+    struct api_request *request = NULL;
+    if (c->conn != NULL && k->conn == 0)
+        request = k->is_publisher ? publish(s, c) : consume(s, c);
+    if (request != NULL) {
+        k->conn = c->conn->number;
+        k->asked_us = s->now_us;
+        sim_conn_send(s, c->conn, &request->rpc);
+    }
+    client_wake_in(s, c, sim_range(s, 50000, 350000));
+}
+
+void
+deep_got(struct sim *s, struct sim_client *c, const struct api_request *reply)
+{
+    struct deep_client *k = &c->deep;
+    k->conn = 0;
+    if (reply->operation == API_PURGE)
+        s->deep->is_purging = false;
+    k->handle_count = (uint8_t)reply->message_count;
+    for (uint32_t i = 0; i < reply->message_count; i++)
+        k->handles[i] = reply->messages[i].handle;
+    if (!k->is_publisher && (reply->operation != API_RECEIVE || k->handle_count > 0))
+        client_wake_in(s, c, sim_range(s, 100, 20000));
+}

@@ -1,0 +1,110 @@
+/* The mutants of paging, except for BROKEN_KEEP_COPY, which is in tests/mutants/edits.
+ * mutant_wrap.c explains the wrapping. */
+#include "broker/batch.h"
+#include "broker/internal.h"
+#include "broker/backlog/pager.h"
+#include "tests/sim/mutant/mutant.h"
+#include "replica/internal.h"
+#include "store/internal.h"
+
+WRAPPED(backlog_delay_before);
+WRAPPED(backlog_precedes);
+WRAPPED(batch_begin);
+WRAPPED(broker_lead);
+WRAPPED(pager_read_ahead);
+WRAPPED(segment_store_new);
+WRAPPED(archive_evict);
+WRAPPED(storage_is_synced);
+
+bool
+__wrap_backlog_precedes(const struct backlog_segment *g, const struct message *m)
+{
+    if (g != NULL &&
+        mutant_breaks(g->stream.key_size == 0 ? BROKEN_SHARED_RULE : BROKEN_KEY_RULE))
+        return false;
+    return __real_backlog_precedes(g, m);
+}
+
+const struct backlog_segment *
+__wrap_backlog_delay_before(const struct queue *q, struct slice key, uint64_t order)
+{
+    return mutant_breaks(BROKEN_DELAY_RULE)
+               ? NULL
+               : __real_backlog_delay_before(q, key, order);
+}
+
+static bool is_paging_in;
+
+void
+__wrap_pager_read_ahead(struct broker *b,
+                        struct leader_queue *lq,
+                        struct page_in_builder *builder)
+{
+    is_paging_in = true;
+    __real_pager_read_ahead(b, lq, builder);
+    is_paging_in = false;
+}
+
+uint64_t
+__wrap_batch_begin(struct broker *b, bool is_sync)
+{
+    bool is_broken = is_paging_in && mutant_breaks(BROKEN_REMOVAL);
+    return __real_batch_begin(b, is_sync && !is_broken);
+}
+
+void
+__wrap_broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
+{
+    __real_broker_lead(b, now_ms, time_ms);
+    if (!mutant_breaks(BROKEN_REOPEN))
+        return;
+    LIST_FOREACH (node, &b->state->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        for (struct backlog_segment *g = backlog_after(q, 0); g != NULL;
+             g = backlog_after(q, g->id))
+            g->leader.is_open = true;
+    }
+}
+
+struct segment_store *
+__wrap_segment_store_new(const struct store_files *files,
+                         const struct segment_store_callbacks *callbacks)
+{
+    static struct store_rules evicting;
+    struct segment_store *k = __real_segment_store_new(files, callbacks);
+    if (k->rules == &BACKLOG_RULES && mutant_breaks(BROKEN_EVICT)) {
+        evicting = BACKLOG_RULES;
+        evicting.may_evict = true;
+        k->rules = &evicting;
+    }
+    return k;
+}
+
+/* The real function evicts only the files of topics. It is called for a backlog store
+ * only under BROKEN_EVICT, which then evicts the first file. */
+uint64_t
+__wrap_archive_evict(struct segment_store *k, const struct stored_segment *failed)
+{
+    if (k->files.ctx.kind != STORE_BACKLOG)
+        return __real_archive_evict(k, failed);
+    for (struct tree_node *n = tree_first(&k->segments); n != NULL; n = tree_next(n)) {
+        struct stored_segment *s = segment_of(n);
+        uint64_t size_bytes = s->file_bytes;
+        if (size_bytes > 0 && s != failed) {
+            segment_truncate(k, s, 0);
+            return size_bytes;
+        }
+    }
+    return 0;
+}
+
+/* The wait before the installation of a received snapshot stays intact. */
+bool
+__wrap_storage_is_synced(const struct storage *s)
+{
+    if (s->kind == STORE_BACKLOG && mutant_breaks(BROKEN_BACKLOG_SYNC) &&
+        !rlog_is_holding(
+            CONTAINER_OF(s, const struct replica, stores[STORE_BACKLOG])->rlog))
+        return true;
+    return __real_storage_is_synced(s);
+}

@@ -1,0 +1,81 @@
+/* The mutants of AMQP links, times to live and failure reasons. mutant_wrap.c explains
+ * the wrapping. */
+#include "broker/internal.h"
+#include "broker/client/link.h"
+#include "broker/publish/publish.h"
+#include "broker/delivery/session.h"
+#include "broker/delivery/settle.h"
+#include "broker/client/temporary.h"
+#include "tests/sim/client/client.h"
+#include "tests/sim/mutant/mutant.h"
+#include "queue/message/message_history.h"
+
+#include <string.h>
+
+WRAPPED(link_credit);
+WRAPPED(link_detach);
+WRAPPED(sessions_await);
+WRAPPED(temporary_check);
+WRAPPED(settle_message);
+WRAPPED(publish_handle);
+WRAPPED(msg_history_set_text);
+
+void
+__wrap_link_credit(struct broker *b, struct client *c, struct request *r)
+{
+    r->credit.limit += mutant_breaks(BROKEN_CREDIT);
+    __real_link_credit(b, c, r);
+}
+
+void
+__wrap_link_detach(struct broker *b, struct client *c)
+{
+    c->frames_sent -= c->frames_sent > 0 && mutant_breaks(BROKEN_UNSEEN);
+    __real_link_detach(b, c);
+}
+
+void
+__wrap_sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting)
+{
+    if (is_awaiting || strcmp(lq->queue->name, LINKS_QUEUE) != 0 ||
+        !mutant_breaks(BROKEN_LINK_KEPT))
+        __real_sessions_await(b, lq, is_awaiting);
+}
+
+void
+__wrap_temporary_check(struct broker *b, struct leader_queue *lq)
+{
+    bool is_awaiting = b->is_awaiting_gateways;
+    if (lq->queue->created_ms <= b->state->epoch_floor_ms &&
+        mutant_breaks(BROKEN_TEMPORARY_LEAK))
+        return;
+    b->is_awaiting_gateways = is_awaiting && !mutant_breaks(BROKEN_TEMPORARY_EARLY);
+    __real_temporary_check(b, lq);
+    b->is_awaiting_gateways = is_awaiting;
+}
+
+uint64_t
+__wrap_settle_message(struct broker *b,
+                      struct leader_queue *lq,
+                      struct message *m,
+                      bool is_ack)
+{
+    bool is_taken = m->state == MESSAGE_WAITING && m->fields.type == BODY_AMQP;
+    uint64_t tag = __real_settle_message(b, lq, m, is_ack);
+    return is_taken && mutant_breaks(BROKEN_TAKE) ? BATCH_NONE : tag;
+}
+
+void
+__wrap_publish_handle(struct broker *b, struct client *c, struct request *r)
+{
+    if (mutant_breaks(BROKEN_TTL))
+        r->publish.fields.ttl_ms *= 2;
+    __real_publish_handle(b, c, r);
+}
+
+void
+__wrap_msg_history_set_text(struct state *s, struct message *m, struct slice text)
+{
+    if (s->undo_log != NULL || !mutant_breaks(BROKEN_REASON))
+        __real_msg_history_set_text(s, m, text);
+}

@@ -1,0 +1,168 @@
+/* The mutants of topics. All nodes break a rule in the same way, so the comparison of
+ * states cannot detect it and checker_topics.c must. mutant_wrap.c explains the
+ * wrapping. */
+#include "broker/topic/backfill.h"
+#include "broker/tenant/grants.h"
+#include "broker/internal.h"
+#include "broker/topic/overflow.h"
+#include "broker/topic/topics.h"
+#include "tests/sim/checker/checker.h"
+#include "tests/sim/mutant/mutant.h"
+#include "queue/undo_records.h"
+#include "replica/archiving.h"
+
+WRAPPED(predicate_matches);
+WRAPPED(queue_replay);
+WRAPPED(backfill_replay);
+WRAPPED(subscriptions_deliver);
+WRAPPED(subscription_defaults);
+WRAPPED(topic_undo);
+WRAPPED(topic_needed_from);
+WRAPPED(archiving_eviction);
+
+bool
+__wrap_predicate_matches(const struct predicate *p, struct filter_view *view)
+{
+    return mutant_breaks(BROKEN_FILTER) || __real_predicate_matches(p, view);
+}
+
+struct message *
+__wrap_queue_replay(struct state *s,
+                    struct queue *q,
+                    const struct record_publish *publish,
+                    struct blob *body,
+                    uint64_t now_ms)
+{
+    struct record_publish changed = *publish;
+    if (mutant_breaks(BROKEN_RESTAMP))
+        changed.fields.received_ms = now_ms;
+    return __real_queue_replay(s, q, &changed, body, now_ms);
+}
+
+struct backfill_result
+__wrap_backfill_replay(struct broker *b,
+                       struct backfill *f,
+                       const struct queue_task *task,
+                       uint32_t max)
+{
+    struct queue_task changed = *task;
+    bool is_taken_over = f->batch == 0 && task->moved > 0;
+    if (is_taken_over && mutant_breaks(BROKEN_REWIND))
+        changed.cursor =
+            topic_seek(state_queue(b->state, f->topic)->topic, task->from_ms);
+    if (is_taken_over && mutant_breaks(BROKEN_SHORT))
+        return (struct backfill_result){.is_done = true};
+    return __real_backfill_replay(b, f, &changed, max);
+}
+
+/* The mutant lets a paused subscription receive new messages directly. */
+void
+__wrap_subscriptions_deliver(struct state *s,
+                             const struct queue *topic,
+                             const struct record_publish *publish,
+                             void (*waits_cb)(void *ctx, struct message *m),
+                             void *ctx)
+{
+    const struct topic *t = topic->topic;
+    struct record_publish changed = *publish;
+    for (uint32_t i = 0; i < t->subscription_count; i++) {
+        struct subscription *sub = t->subscriptions[i];
+        if (!sub->fields.position.is_paused || sub->queue == NULL ||
+            !mutant_breaks(BROKEN_OVERTAKE))
+            continue;
+        sub->fields.position.is_behind = false;
+        if (changed.order < sub->queue->next_order)
+            changed.order = sub->queue->next_order;
+    }
+    __real_subscriptions_deliver(s, topic, &changed, waits_cb, ctx);
+    for (uint32_t i = 0; i < t->subscription_count; i++)
+        if (t->subscriptions[i]->fields.position.is_paused)
+            t->subscriptions[i]->fields.position.is_behind = true;
+}
+
+void
+__wrap_subscription_defaults(uint64_t *settings)
+{
+    __real_subscription_defaults(settings);
+    if (mutant_breaks(BROKEN_HISTORY_REPORT))
+        settings[SETTING_KEY_MODE] = KEY_MODE_NONE;
+}
+
+void
+__wrap_topic_undo(const struct undo_record *note)
+{
+    struct undo_record changed = *note;
+    changed.topic.crc += mutant_breaks(BROKEN_MANIFEST);
+    changed.topic.account += mutant_breaks(BROKEN_ACCOUNT_UNDO);
+    __real_topic_undo(&changed);
+}
+
+uint64_t
+__wrap_topic_needed_from(const struct topic *t)
+{
+    return mutant_breaks(BROKEN_TRIM_NEEDED) ? TOPIC_NOT_NEEDED
+                                             : __real_topic_needed_from(t);
+}
+
+enum store_eviction
+__wrap_archiving_eviction(const struct replica *r)
+{
+    return mutant_breaks(BROKEN_EVICT_NEEDED) ? EVICT_ANY
+                                              : __real_archiving_eviction(r);
+}
+
+/* --- The mutants that checker_bindings.c must detect --- */
+
+WRAPPED(topic_set_matches);
+WRAPPED(subscription_predicate);
+WRAPPED(subscription_move);
+
+void
+__wrap_topic_set_matches(struct topic *t, struct slice matches)
+{
+    __real_topic_set_matches(t, matches);
+    if (checker_world()->bound != NULL && mutant_breaks(BROKEN_MATCHES))
+        t->matches[0] &= (uint8_t)~2u;
+}
+
+const struct predicate *
+__wrap_subscription_predicate(struct subscription *sub)
+{
+    const struct sim *s = checker_world();
+    return s->bound != NULL && s->epoch_count > 1 && mutant_breaks(BROKEN_PREDICATE)
+               ? NULL
+               : __real_subscription_predicate(sub);
+}
+
+void
+__wrap_subscription_move(struct broker *b,
+                         const struct subscription *sub,
+                         const struct subscription_position *position,
+                         bool is_sync)
+{
+    struct subscription_position changed = *position;
+    if (checker_world()->bound != NULL && sub->fields.position.is_paused &&
+        !position->is_paused && mutant_breaks(BROKEN_RESUME_LAG))
+        changed.cursor = sub->topic->topic->end;
+    if (position->rewind.is_set && position->from_ms != sub->fields.position.from_ms &&
+        mutant_breaks(BROKEN_REWIND_LAG))
+        changed.rewind.origin = sub->topic->topic->end;
+    __real_subscription_move(b, sub, &changed, is_sync);
+}
+
+WRAPPED(grants_enforce);
+
+bool
+__wrap_grants_enforce(struct broker *b, const struct queue *q)
+{
+    return mutant_breaks(BROKEN_GRANT) || __real_grants_enforce(b, q);
+}
+
+WRAPPED(overflow_archive_max_bytes);
+
+uint64_t
+__wrap_overflow_archive_max_bytes(const struct broker *b, const struct queue *topic)
+{
+    return mutant_breaks(BROKEN_OVERFLOW) ? topic->settings[SETTING_ARCHIVE_MAX_BYTES]
+                                          : __real_overflow_archive_max_bytes(b, topic);
+}

@@ -1,0 +1,829 @@
+/* Tests how the leader imports a queue or topic (broker/admin/import.h). */
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "broker/admin/fence.h"
+#include "broker/admin/import.h"
+#include "broker/internal.h"
+#include "broker/topic/rewind.h"
+#include "queue/record/format_version.h"
+#include "queue/message/producer.h"
+#include "queue/topic/subscription.h"
+#include "queue/topic/topic.h"
+#include "tests/unit/broker/support/news.h"
+#include "tests/unit/broker/suites.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define TOPIC   TOPIC_NAME_PREFIX "news"
+/* The time of the imported data, which is at the start of an hour. */
+#define PAST_MS (WORLD_WALL_MS - HOUR_MS)
+
+/* The frames of one import, and the progress that the leader has last reported. */
+struct stream {
+    struct bytes frames;
+    struct import_progress progress;
+    bool lacks_archive;
+};
+
+static struct news n;
+static struct world *const w = &n.w;
+static struct stream queue; /* The import of the queue "demo". */
+static struct stream topic; /* The import of the topic "news". */
+
+static void
+setup(void)
+{
+    uint64_t batch;
+    memset(&n, 0, sizeof n);
+    queue = topic = (struct stream){.frames = {0}};
+    fixture_begin(w);
+    ck_assert_int_eq(broker_delete_queue(w->b, slice_from_text("demo"), &batch), ST_OK);
+    world_commit(w);
+}
+
+static void
+teardown(void)
+{
+    (void)news_check_snapshot(&n);
+    fixture_end(w);
+    bytes_fini(&queue.frames);
+    bytes_fini(&queue.progress.notes);
+    bytes_fini(&topic.frames);
+    bytes_fini(&topic.progress.notes);
+}
+
+/* --- Commands --- */
+
+/* Begins the import of the queue or topic `name`. dead_letter_queue may be empty. */
+static void
+begin_named(struct stream *s,
+            const char *name,
+            const char *dead_letter_queue,
+            uint64_t messages)
+{
+    struct import_header header = {.format_version = FORMAT_VERSION_FIRST, .count = 1};
+    struct import_queue *q = &header.queues[0];
+    struct queue_spec spec;
+    struct bytes out = {0};
+    world_spec(&spec, name);
+    if (s->lacks_archive)
+        spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
+    q->create.name = spec.name;
+    q->dead_letter_queue = slice_from_text(dead_letter_queue);
+    q->messages = messages;
+    memcpy(q->create.settings, spec.settings, sizeof spec.settings);
+    memcpy(q->create.logins, spec.logins, sizeof spec.logins);
+    import_header_put(&out, &header);
+    ck_assert_uint_eq(
+        broker_import_begin(w->b, slice_of(out.data, out.size), NULL, &s->progress), 0);
+    bytes_fini(&out);
+    world_commit(w);
+}
+
+static void
+begin(struct stream *s, uint64_t messages)
+{
+    begin_named(s, s == &topic ? TOPIC : "demo", "", messages);
+}
+
+/* Sends the frames that the leader has not yet accepted, without committing them. Returns the
+ * result code. */
+static unsigned
+send_frames(struct stream *s)
+{
+    struct uuid task = s->progress.task;
+    size_t at = (size_t)s->progress.next_offset;
+    return broker_import_write(w->b, &task, at,
+                               slice_of(s->frames.data + at, s->frames.size - at),
+                               &s->progress);
+}
+
+/* Sends and commits the remaining frames, which the leader must accept. */
+static void
+flush(struct stream *s)
+{
+    ck_assert_uint_eq(send_frames(s), 0);
+    ck_assert_uint_eq(s->progress.offset, s->frames.size);
+    world_commit(w);
+}
+
+static void
+finish(struct stream *s)
+{
+    struct uuid task = s->progress.task;
+    flush(s);
+    ck_assert_uint_eq(broker_import_finish(w->b, &task, s->frames.size, &s->progress),
+                      0);
+    world_commit(w);
+}
+
+/* --- Frames --- */
+
+static struct uuid
+id_of(uint16_t number)
+{
+    return uuid7_make(PAST_MS, number, number);
+}
+
+static struct message_fields
+fields_of_empty_body(uint64_t received_ms)
+{
+    struct message_fields fields = message_fields_default();
+    fields.received_ms = received_ms;
+    fields.body_crc = crc32c(0, "", 0);
+    return fields;
+}
+
+/* Appends the frame with a waiting message that has the id and the delivery details of `m`. */
+static void
+put_message_in(struct import_frame frame, struct message m)
+{
+    struct queue source = {.number = 1};
+    struct bytes stored = {0};
+    m.fields = fields_of_empty_body(PAST_MS);
+    m.ready_ms = PAST_MS;
+    m.queue = &source;
+    m.body = blob_copy(slice_from_text(""));
+    m.state = MESSAGE_WAITING;
+    (void)stored_message_put(&stored, &m, 0, 0, 0);
+    frame.message.stored.encoded = slice_of(stored.data, stored.size);
+    import_frame_put(&queue.frames, &frame);
+    bytes_fini(&stored);
+    blob_put(m.body);
+}
+
+static void
+put_message(struct message m)
+{
+    put_message_in((struct import_frame){.type = IMPORT_MESSAGE}, m);
+}
+
+static void
+put_position(uint64_t sequence, uint64_t last_ms)
+{
+    import_frame_put(&topic.frames,
+                     &(struct import_frame){
+                         .type = IMPORT_POSITION,
+                         .position = {sequence, last_ms, min_u64(last_ms, PAST_MS)}});
+}
+
+static void
+put_archived(uint64_t sequence, uint16_t id_number, uint64_t received_ms)
+{
+    uint8_t envelope[ENVELOPE_HEADER_BYTES] = {0};
+    struct bytes encoded = {0};
+    struct import_frame frame = {.type = IMPORT_ARCHIVED};
+    struct record record = {.type = RECORD_PUBLISH,
+                            .queue = 1,
+                            .publish = {.id = id_of(id_number),
+                                        .fields = fields_of_empty_body(received_ms),
+                                        .envelope = slice_of(envelope, sizeof envelope),
+                                        .location.is_archived = true}};
+    put_u64(envelope, sequence);
+    record.publish.fields.envelope_size = sizeof envelope;
+    entry_begin(&encoded, 0);
+    entry_add(&encoded, &record);
+    frame.archived.encoded =
+        slice_of(encoded.data + ENTRY_HEADER_BYTES, encoded.size - ENTRY_HEADER_BYTES);
+    import_frame_put(&topic.frames, &frame);
+    bytes_fini(&encoded);
+}
+
+/* Appends a subscription of "demo" to "news" that needs the messages from from_ms on. */
+static void
+put_binding(uint64_t from_ms)
+{
+    import_frame_put(&queue.frames, &(struct import_frame){
+                                        .type = IMPORT_BINDING,
+                                        .name = slice_from_text(TOPIC),
+                                        .binding = {.queue = slice_from_text("demo"),
+                                                    .id.b[UUID_SIZE - 1] = 1},
+                                        .topic.backup_ms = from_ms});
+}
+
+/* --- Messages --- */
+
+START_TEST(a_delivery_count_that_could_overflow_is_rejected)
+{
+    begin(&queue, 1);
+    put_message((struct message){
+        .id = id_of(1), .deliveries = UINT32_MAX, .delivery.deliveries_before = 1});
+    ck_assert_uint_eq(send_frames(&queue), FAILURE_IMPORT_DATA);
+}
+END_TEST
+
+START_TEST(an_imported_lease_number_can_wrap_around)
+{
+    begin(&queue, 1);
+    put_message((struct message){.id = id_of(1), .delivery.lease = UINT32_MAX});
+    finish(&queue);
+    struct api_receipt_handle handle = receive(w);
+    ck_assert_uint_eq(delete_message(w, &handle), 0);
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 0);
+}
+END_TEST
+
+/* Two subscribed queues can dead-letter their copies of one topic message into the same queue. */
+START_TEST(dead_letters_with_one_id_from_two_missing_queues_both_return)
+{
+    begin(&queue, 2);
+    put_message((struct message){.id = id_of(1), .delivery.source_queue = 7});
+    put_message((struct message){.id = id_of(1), .delivery.source_queue = 8});
+    finish(&queue);
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 2);
+}
+END_TEST
+
+/* If the copies got consecutive ids, each copy would have to try the ids of all earlier ones. */
+START_TEST(many_messages_with_one_id_do_not_get_consecutive_ids)
+{
+    struct uuid id = id_of(1);
+    begin(&queue, 1000);
+    for (int i = 0; i < 1000; i++)
+        put_message((struct message){.id = id, .delivery.source_queue = 7});
+    finish(&queue);
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 1000);
+    uint8_t *bits = id.b + SUBSCRIPTION_MASK_AT;
+    unsigned consecutive = 0;
+    for (; queue_message(world_queue(w), &id) != NULL; consecutive++)
+        put_u32(bits, get_u32(bits) + 1);
+    ck_assert_uint_lt(consecutive, 100);
+}
+END_TEST
+
+START_TEST(the_note_about_an_unusable_dead_letter_queue_gives_the_reason)
+{
+    static const char *const notes[] = {
+        "'dead' does not exist", "'dead' is moving to another cluster",
+        "'dead' has moved to another cluster", "'sub.dlq' belongs to the queue 'sub'"};
+    if (_i == 1 || _i == 2) {
+        create_queue(w, "dead");
+        struct fence_group group = {1, {news_queue(&n, "dead")}};
+        broker_set_fence(w->b, &group,
+                         &(struct queue_fence){.phase = FENCE_DRAINING, .move.b = {1}});
+        if (_i == 2)
+            ck_assert_int_eq(broker_finish_move(w->b, &group), ST_OK);
+    } else if (_i == 3) {
+        ck_assert_uint_eq(news_create_topic(&n), 0);
+        ck_assert_uint_eq(news_subscribe(&n, "sub", (struct filter){"", ""}, 0), 0);
+    }
+    begin_named(&queue, "demo", _i == 3 ? "sub.dlq" : "dead", 0);
+    ck_assert_ptr_null(queue_dead_target(w->state, world_queue(w)));
+    bytes_put_u8(&queue.progress.notes, 0);
+    const char *note = (const char *)queue.progress.notes.data;
+    ck_assert_msg(strstr(note, notes[_i]) != NULL, "the note is: %s", note);
+    ck_assert(_i == 0 || strstr(note, "queue set demo dead-letter-queue=") != NULL);
+}
+END_TEST
+
+/* Four partial frames of 7 MiB fit in the limit of 32 MiB, and five do not. */
+START_TEST(partial_frames_of_other_imports_are_discarded_at_the_memory_limit)
+{
+    const size_t size = 7u << 20;
+    struct stream imports[5] = {{.frames = {0}}};
+    uint8_t *part = mem_calloc(1, size);
+    part[0] = IMPORT_MESSAGE;
+    put_u32(part + 1, IMPORT_FRAME_MAX_BYTES);
+    for (int i = 0; i < 5; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "q%d", i);
+        begin_named(&imports[i], name, "", 1);
+        struct uuid task = imports[i].progress.task;
+        ck_assert_uint_eq(broker_import_write(w->b, &task, 0, slice_of(part, size),
+                                              &imports[i].progress),
+                          0);
+        /* An empty write reports the offset at which each import must continue. */
+        for (int j = 0; j <= i; j++) {
+            struct import_progress *progress = &imports[j].progress;
+            task = progress->task;
+            ck_assert_uint_eq(
+                broker_import_write(w->b, &task, size, slice_of(part, 0), progress), 0);
+            ck_assert_uint_eq(progress->next_offset, i == 4 && j < 4 ? 0 : size);
+        }
+    }
+    mem_free(part);
+    /* An import whose partial frame was discarded continues from the start of that frame. */
+    queue.progress = imports[0].progress;
+    put_message((struct message){.id = id_of(1)});
+    finish(&queue);
+    ck_assert_uint_eq(news_queue(&n, "q0")->counts.messages, 1);
+}
+END_TEST
+
+START_TEST(an_import_waits_while_the_node_is_full)
+{
+    static const unsigned codes[] = {FAILURE_NO_DISK_SPACE, FAILURE_NO_MEMORY};
+    bool *is_full = _i == 0 ? &w->b->is_full : &w->b->memory.has_pressure;
+    begin(&queue, 1);
+    put_message((struct message){.id = id_of(1)});
+    *is_full = true;
+    ck_assert_uint_eq(send_frames(&queue), 0);
+    ck_assert_uint_eq(queue.progress.waits_for, codes[_i]);
+    ck_assert_uint_eq(queue.progress.next_offset, 0);
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 0);
+    *is_full = false;
+    finish(&queue);
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 1);
+}
+END_TEST
+
+START_TEST(imported_producers_stay_within_their_pool)
+{
+    w->b->memory.budget_bytes = 32 * 100 * PRODUCER_COST_BYTES;
+    begin(&queue, 0);
+    for (uint16_t i = 1; i <= 200; i++)
+        import_frame_put(&queue.frames,
+                         &(struct import_frame){
+                             .type = IMPORT_PRODUCER,
+                             .producer = {id_of(i), 1, w->b->clock.time_ms, 4, 0}});
+    ck_assert_uint_eq(send_frames(&queue), 0);
+    world_commit(w);
+    ck_assert_uint_eq(w->state->producers, 90);
+    ck_assert_uint_eq(queue.progress.waits_for, FAILURE_NO_MEMORY);
+}
+END_TEST
+
+/* Sends a request, commits it, and returns the id in its successful reply. */
+static struct uuid
+id_in_reply(struct request *r)
+{
+    struct mail_list outgoing = {NULL, NULL};
+    enum rpc_kind kind = r->rpc.kind;
+    struct uuid id = {{0}};
+    if (kind == RPC_LOGIN)
+        world_log_in(w, r, true);
+    else
+        world_send(w, r);
+    world_commit(w);
+    for (struct rpc_msg *rpc; (rpc = world_rpc(w, &outgoing)) != NULL; rpc_free(rpc)) {
+        if (rpc->kind != kind)
+            continue;
+        ck_assert_uint_eq(CONTAINER_OF(rpc, struct request, rpc)->reply.code, 0);
+        id = CONTAINER_OF(rpc, struct request, rpc)->reply.id;
+    }
+    return id;
+}
+
+static bool
+publish_returns_id(uint64_t seq, const char *dedup, struct uuid expected)
+{
+    struct request *r = world_request(RPC_PUBLISH, 1);
+    struct publish_parts parts = {.body = slice_from_text("x"),
+                                  .dedup = slice_from_text(dedup)};
+    r->publish.fields = message_fields_default();
+    r->publish.producer.seq = seq;
+    ck_assert(publish_set_parts(&r->publish, &parts));
+    struct uuid id = id_in_reply(r);
+    return uuid_compare(&id, &expected) == 0;
+}
+
+START_TEST(a_retry_of_an_imported_publish_is_a_duplicate)
+{
+    struct uuid producer = id_of(9);
+    uint64_t now_ms = w->b->clock.time_ms;
+    const struct import_frame frames[] = {
+        {.type = IMPORT_PUBLISHED,
+         .published = {.id = id_of(1),
+                       .received_ms = now_ms,
+                       .dedup = slice_from_text("once")}},
+        {.type = IMPORT_PRODUCER, .producer = {producer, 1, now_ms, 4, 0}},
+        {.type = IMPORT_PUBLISHED,
+         .published = {.id = id_of(2),
+                       .received_ms = now_ms,
+                       .producer = uuid7_sequence(&producer),
+                       .seq = 5}},
+    };
+    begin(&queue, 0);
+    for (size_t i = 0; i < sizeof frames / sizeof frames[0]; i++)
+        import_frame_put(&queue.frames, &frames[i]);
+    finish(&queue);
+    if (_i == 1)
+        world_fail_over(w);
+    struct request *login = world_login(w, 1, ROLE_PUBLISHER);
+    login->login->has_producer = true;
+    login->login->producer_id = producer;
+    (void)id_in_reply(login);
+    ck_assert(publish_returns_id(0, "once", id_of(1)));
+    ck_assert(publish_returns_id(5, "", id_of(2)));
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 0);
+    ck_assert(!publish_returns_id(6, "", id_of(2)));
+    ck_assert_uint_eq(world_queue(w)->counts.messages, 1);
+}
+END_TEST
+
+/* --- Topics --- */
+
+START_TEST(a_topic_message_follows_the_imported_messages_after_a_failover)
+{
+    ck_assert_uint_eq(news_create_topic(&n), 0);
+    begin(&queue, 2);
+    put_binding(0);
+    flush(&queue);
+    world_fail_over(w);
+    news_publish_many(&n, 1);
+    put_message((struct message){.id = id_of(1)});
+    put_message((struct message){.id = id_of(2)});
+    finish(&queue);
+    for (uint64_t order = 1; order <= 3; order++) {
+        struct api_receipt_handle handle = receive(w);
+        ck_assert_uint_eq(queue_message(world_queue(w), &handle.id)->order, order);
+    }
+}
+END_TEST
+
+START_TEST(a_position_and_an_archived_message_roll_back_exactly)
+{
+    begin(&topic, 2);
+    put_position(1, PAST_MS);
+    put_archived(1, 1, PAST_MS);
+    flush(&topic);
+    put_position(2, PAST_MS + 10);
+    put_archived(2, 2, PAST_MS + 10);
+    ck_assert_uint_eq(send_frames(&topic), 0);
+    world_fail_over(w);
+    ck_assert_pstr_eq(world_check(w), NULL);
+}
+END_TEST
+
+START_TEST(an_archive_that_repeats_an_id_delivers_both_messages)
+{
+    begin(&topic, 3);
+    put_position(1, PAST_MS);
+    put_archived(1, 1, PAST_MS);
+    put_archived(2, 2, PAST_MS);
+    put_archived(3, 1, PAST_MS);
+    finish(&topic);
+    begin(&queue, 0);
+    put_binding(PAST_MS);
+    finish(&queue);
+    ck_assert_str_eq(news_consume(&n), "1 2 3");
+}
+END_TEST
+
+/* Imports a topic with three messages, and a subscription whose next message is the first. */
+static const struct subscription *
+import_subscription(struct subscription_position position, const char *grantor)
+{
+    begin(&topic, 3);
+    put_position(1, PAST_MS);
+    for (uint16_t i = 1; i <= 3; i++)
+        put_archived(i, i, PAST_MS + i);
+    put_position(4, PAST_MS + 3);
+    begin(&queue, 0);
+    finish(&queue);
+    const struct queue *news = state_queue_by_name(w->b->state, slice_from_text(TOPIC));
+    struct import_frame frame = {
+        .type = IMPORT_BINDING,
+        .name = slice_from_text(TOPIC),
+        .sequence = 1,
+        .binding = {.queue = slice_from_text("demo"),
+                    .id.b[UUID_SIZE - 1] = 1,
+                    .position = position,
+                    .grantor = slice_from_text(grantor)},
+        .topic = {import_origin_ms(news), news->created_ms, 4, PAST_MS + 3, 0},
+    };
+    import_frame_put(&topic.frames, &frame);
+    finish(&topic);
+    return subscription_find(news, frame.binding.queue);
+}
+
+/* The subscription lagged from message 2 on when it was rewound to the time of message 3. */
+START_TEST(an_imported_rewind_keeps_the_lag)
+{
+    struct subscription_position position = {
+        .is_paused = true,
+        .is_behind = true,
+        .cursor.sequence = 1,
+        .from_ms = PAST_MS + 3,
+        .rewind = {.is_set = true, .origin.sequence = 2}};
+    const struct subscription *sub = import_subscription(position, "");
+    if (_i == 1)
+        rewind_cancel(w->b, sub);
+    broker_set_paused(w->b, sub, false);
+    ck_assert_str_eq(news_consume(&n), "2 3");
+}
+END_TEST
+
+/* Otherwise a message that is older than the queue's retention would expire when it is restored. */
+START_TEST(an_export_restarts_the_retention_of_what_a_rewind_repeats)
+{
+    struct subscription_position position = {
+        .is_paused = true,
+        .is_behind = true,
+        .rewind = {.is_set = true, .origin.sequence = 2}};
+    const struct subscription *sub = import_subscription(position, "");
+    uint8_t envelope[ENVELOPE_HEADER_BYTES] = {0};
+    struct record_publish publish = {.id = id_of(1),
+                                     .fields = fields_of_empty_body(PAST_MS),
+                                     .envelope = slice_of(envelope, sizeof envelope)};
+    struct bytes out = {0};
+    struct stored_message copy;
+    publish.fields.envelope_size = sizeof envelope;
+    put_u64(envelope, (uint64_t)_i);
+    subscription_put_copy(&out, sub, &publish, false, PAST_MS + HOUR_MS);
+    ck_assert_int_eq(stored_message_decode(slice_of(out.data, out.size), 0, &copy),
+                     ST_OK);
+    ck_assert_uint_eq(copy.message.delivery.renewed_secs, _i == 1 ? 3600 : 0);
+    bytes_fini(&out);
+}
+END_TEST
+
+/* The exported subscription was running, suspended, or at the end of a rewind. */
+START_TEST(an_imported_subscription_without_its_key_is_suspended)
+{
+    struct subscription_position position = {
+        .is_paused = _i > 0,
+        .is_suspended = _i == 1,
+        .is_behind = true,
+        .rewind = {.is_set = _i == 2, .has_ended = _i == 2}};
+    const struct subscription *sub = import_subscription(position, "gone");
+    rewind_cancel(w->b, sub);
+    ck_assert(sub->fields.position.is_suspended);
+    world_commit(w);
+}
+END_TEST
+
+/* A suspension clears has_ended, so only a crafted stream has both. */
+START_TEST(a_suspended_subscription_whose_rewind_has_ended_is_rejected)
+{
+    struct import_frame frame = {
+        .type = IMPORT_BINDING,
+        .name = slice_from_text(TOPIC),
+        .sequence = 1,
+        .binding = {.queue = slice_from_text("demo"),
+                    .id.b[UUID_SIZE - 1] = 1,
+                    .position = {.is_paused = true,
+                                 .is_suspended = true,
+                                 .is_behind = true,
+                                 .rewind = {.is_set = true, .has_ended = _i == 1}}},
+        .topic = {PAST_MS, PAST_MS, 1, PAST_MS, 0},
+    };
+    begin(&queue, 0);
+    import_frame_put(&queue.frames, &frame);
+    ck_assert_uint_eq(send_frames(&queue), _i == 1 ? FAILURE_IMPORT_DATA : 0);
+    world_commit(w);
+}
+END_TEST
+
+/* A gap in the sequence numbers makes each message start a segment. */
+START_TEST(an_archive_with_too_many_small_segments_is_rejected)
+{
+    const uint64_t messages = 20000;
+    unsigned code = 0;
+    begin(&topic, messages);
+    for (uint64_t i = 1; i <= messages; i++) {
+        put_position(2 * i, PAST_MS);
+        put_archived(2 * i, (uint16_t)i, PAST_MS);
+    }
+    while (code == 0 && topic.progress.offset < topic.frames.size) {
+        code = send_frames(&topic);
+        ck_assert_uint_eq(topic.progress.waits_for, 0);
+        world_commit(w);
+    }
+    ck_assert_uint_eq(code, FAILURE_IMPORT_DATA);
+    /* An archive with the longest retention has a segment for each hour of a year. */
+    ck_assert_uint_gt(topic.progress.messages, 366 * 24);
+}
+END_TEST
+
+/* A subscription's lag can keep more hourly segments than archive-days allows. */
+START_TEST(an_archive_with_two_years_of_hourly_segments_is_imported)
+{
+    const uint64_t hours = 2 * 365 * 24;
+    const uint64_t first_ms = PAST_MS - hours * HOUR_MS;
+    begin(&topic, hours);
+    put_position(1, first_ms);
+    for (uint64_t i = 1; i <= hours; i++)
+        put_archived(i, (uint16_t)i, first_ms + i * HOUR_MS);
+    while (topic.progress.offset < topic.frames.size) {
+        ck_assert_uint_eq(send_frames(&topic), 0);
+        world_commit(w);
+    }
+    ck_assert_uint_eq(topic.progress.messages, hours);
+}
+END_TEST
+
+/* The queue sends its binding after the first _i frames of the topic. */
+START_TEST(a_queue_and_its_topic_can_be_imported_at_the_same_time)
+{
+    begin(&topic, 1);
+    begin(&queue, 0);
+    put_binding(PAST_MS);
+    for (int frame = 0; frame < 3; frame++) {
+        if (frame == _i)
+            ck_assert_uint_eq(send_frames(&queue), 0);
+        if (frame == 1)
+            put_archived(1, 1, PAST_MS);
+        else
+            put_position(frame == 0 ? 1 : 2, PAST_MS);
+        flush(&topic);
+    }
+    finish(&topic);
+    finish(&queue);
+    ck_assert_str_eq(news_consume(&n), "1");
+}
+END_TEST
+
+/* --- Unread messages --- */
+
+/* Returns a frame for a reader of "news", which has the messages 1 to 4. */
+static struct import_frame
+reader_frame(enum import_frame_type type, uint64_t sequence)
+{
+    struct import_frame frame = {.type = type,
+                                 .name = slice_from_text(TOPIC),
+                                 .topic = {.end_sequence = 5, .last_ms = PAST_MS},
+                                 .sequence = sequence};
+    if (type == IMPORT_BINDING)
+        frame.binding = (struct subscription_fields){.queue = slice_from_text("demo"),
+                                                     .id.b[UUID_SIZE - 1] = 1};
+    return frame;
+}
+
+/* Imports "news" with the messages 3 and 4, and with a subscription that has read nothing. */
+static void
+import_news(void)
+{
+    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
+    begin(&topic, 2);
+    put_position(3, PAST_MS);
+    put_archived(3, 3, PAST_MS);
+    put_archived(4, 4, PAST_MS);
+    import_frame_put(&topic.frames, &binding);
+    finish(&topic);
+}
+
+/* Imports "demo" with four unread messages. A failover rolls back each frame once. */
+static void
+import_unread(void)
+{
+    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
+    begin(&queue, 4);
+    for (uint16_t i = 1; i <= 5; i++) {
+        uint64_t offset = queue.frames.size;
+        if (i < 5)
+            put_message_in(reader_frame(IMPORT_UNREAD, i),
+                           (struct message){.id = id_of(i)});
+        else
+            import_frame_put(&queue.frames, &binding);
+        ck_assert_uint_eq(send_frames(&queue), 0);
+        world_fail_over(w);
+        ck_assert_uint_eq(import_task_of(world_queue(w))->cursor.position, offset);
+        queue.progress.next_offset = offset;
+        flush(&queue);
+    }
+    finish(&queue);
+}
+
+static void
+assert_delivers_unread_once(void)
+{
+    for (uint16_t i = 1; i <= 4; i++) {
+        struct uuid id = id_of(i);
+        news_advance(&n, 20);
+        struct api_receipt_handle handle = receive(w);
+        ck_assert_mem_eq(&handle.id, &id, sizeof id);
+        ck_assert_uint_eq(delete_message(w, &handle), 0);
+    }
+    ck_assert_str_eq(news_consume(&n), "");
+    ck_assert_uint_eq(news_subscription(&n, "demo")->fields.position.missed, 0);
+}
+
+START_TEST(unread_messages_arrive_once_despite_failovers)
+{
+    import_news();
+    import_unread();
+    ck_assert_uint_eq(queue.progress.messages, 2);
+    assert_delivers_unread_once();
+}
+END_TEST
+
+START_TEST(later_tasks_do_not_evict_a_bookmark)
+{
+    import_unread();
+    for (int i = 0; i < TASKS_RETAINED; i++) {
+        ck_assert_uint_eq(news_start(&n, (struct task_spec){.kind = TASK_REDRIVE}), 0);
+        news_advance(&n, 20);
+    }
+    ck_assert_ptr_nonnull(task_by_age(world_queue(w), TASKS_RETAINED - 1));
+    import_news();
+    assert_delivers_unread_once();
+}
+END_TEST
+
+/* The lag is older than archive-days. In the second run, it is in an overflow. */
+START_TEST(an_imported_topic_keeps_the_lag_until_its_subscription_arrives)
+{
+    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
+    binding.binding.position.is_behind = binding.binding.position.is_paused = true;
+    world_tick(w, 8 * DAY_MS);
+    begin(&queue, 0);
+    finish(&queue);
+    topic.lacks_archive = _i == 1;
+    begin(&topic, 4);
+    put_position(1, PAST_MS);
+    for (uint16_t i = 1; i <= 4; i++)
+        put_archived(i, i, PAST_MS);
+    flush(&topic);
+    world_tick(w, HOUR_MS);
+    import_frame_put(&topic.frames, &binding);
+    finish(&topic);
+    broker_set_paused(w->b, news_subscription(&n, "demo"), false);
+    ck_assert_str_eq(news_consume(&n), "1 2 3 4");
+}
+END_TEST
+
+START_TEST(an_overflow_is_not_abandoned_before_its_import_ends)
+{
+    topic.lacks_archive = true;
+    begin(&topic, 1000);
+    put_position(1, PAST_MS);
+    for (uint16_t i = 1; i <= 1000; i++)
+        put_archived(i, i, PAST_MS);
+    flush(&topic);
+    uint64_t size_bytes = topic_archive_bytes(news_queue(&n, "news")->topic);
+    broker_set_free_space(w->b, STORE_ARCHIVE,
+                          (struct disk_space){2 * (int64_t)size_bytes, 1});
+    news_advance(&n, 20);
+    ck_assert_uint_eq(broker_trimmed_bytes(w->b), 0);
+}
+END_TEST
+
+START_TEST(unread_messages_that_expire_before_the_binding_arrives_are_not_skipped)
+{
+    struct import_frame binding = reader_frame(IMPORT_BINDING, 1);
+    import_news();
+    world_tick(w, 7 * DAY_MS - 2 * HOUR_MS);
+    begin(&queue, 4);
+    for (uint16_t i = 1; i <= 4; i++)
+        put_message_in(reader_frame(IMPORT_UNREAD, i),
+                       (struct message){.id = id_of(i)});
+    flush(&queue);
+    world_tick(w, 2 * HOUR_MS);
+    import_frame_put(&queue.frames, &binding);
+    finish(&queue);
+    assert_delivers_unread_once();
+}
+END_TEST
+
+START_TEST(a_lag_that_does_not_fit_in_memory_asks_for_its_topic)
+{
+    struct import_frame frame = {.type = IMPORT_UNREAD,
+                                 .name = slice_from_text(TOPIC),
+                                 .sequence = 1,
+                                 .topic = {PAST_MS, PAST_MS, 2, PAST_MS, 0}};
+    begin(&queue, 1);
+    put_message_in(frame, (struct message){.id = id_of(1)});
+    broker_set_memory(w->b, false);
+    ck_assert_uint_eq(send_frames(&queue), 0);
+    ck_assert(queue.progress.needs_topic);
+    broker_set_memory(w->b, true);
+    flush(&queue);
+    ck_assert(!queue.progress.needs_topic);
+}
+END_TEST
+
+Suite *
+suite_import(void)
+{
+    Suite *suite = suite_create("import");
+    TCase *tc = tcase_create("import");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_set_timeout(tc, 60);
+    tcase_add_test(tc, a_delivery_count_that_could_overflow_is_rejected);
+    tcase_add_test(tc, a_lag_that_does_not_fit_in_memory_asks_for_its_topic);
+    tcase_add_test(tc, an_imported_lease_number_can_wrap_around);
+    tcase_add_test(tc, dead_letters_with_one_id_from_two_missing_queues_both_return);
+    tcase_add_test(tc, many_messages_with_one_id_do_not_get_consecutive_ids);
+    tcase_add_loop_test(
+        tc, the_note_about_an_unusable_dead_letter_queue_gives_the_reason, 0, 4);
+    tcase_add_test(tc,
+                   partial_frames_of_other_imports_are_discarded_at_the_memory_limit);
+    tcase_add_test(tc, imported_producers_stay_within_their_pool);
+    tcase_add_loop_test(tc, an_import_waits_while_the_node_is_full, 0, 2);
+    tcase_add_loop_test(tc, a_retry_of_an_imported_publish_is_a_duplicate, 0, 2);
+    tcase_add_test(tc, a_topic_message_follows_the_imported_messages_after_a_failover);
+    tcase_add_test(tc, a_position_and_an_archived_message_roll_back_exactly);
+    tcase_add_test(tc, an_archive_that_repeats_an_id_delivers_both_messages);
+    tcase_add_loop_test(tc, an_imported_rewind_keeps_the_lag, 0, 2);
+    tcase_add_loop_test(tc, an_export_restarts_the_retention_of_what_a_rewind_repeats,
+                        1, 3);
+    tcase_add_loop_test(tc, a_suspended_subscription_whose_rewind_has_ended_is_rejected,
+                        0, 2);
+    tcase_add_loop_test(tc, an_imported_subscription_without_its_key_is_suspended, 0,
+                        3);
+    tcase_add_test(tc, an_archive_with_too_many_small_segments_is_rejected);
+    tcase_add_test(tc, an_archive_with_two_years_of_hourly_segments_is_imported);
+    tcase_add_loop_test(tc, a_queue_and_its_topic_can_be_imported_at_the_same_time, 0,
+                        3);
+    tcase_add_test(tc, unread_messages_arrive_once_despite_failovers);
+    tcase_add_test(tc, later_tasks_do_not_evict_a_bookmark);
+    tcase_add_loop_test(
+        tc, an_imported_topic_keeps_the_lag_until_its_subscription_arrives, 0, 2);
+    tcase_add_test(tc, an_overflow_is_not_abandoned_before_its_import_ends);
+    tcase_add_test(
+        tc, unread_messages_that_expire_before_the_binding_arrives_are_not_skipped);
+    suite_add_tcase(suite, tc);
+    return suite;
+}

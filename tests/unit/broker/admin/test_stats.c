@@ -1,0 +1,338 @@
+/* Tests how statistics and usage rows are stored, sealed, read and expired. */
+#include "tests/unit/broker/support/api_helpers.h"
+#include "tests/unit/broker/suites.h"
+
+#include "base/mem.h"
+#include "broker/internal.h"
+#include "broker/admin/operate.h"
+#include "broker/backlog/recovery.h"
+#include "broker/admin/stats.h"
+#include "broker/admin/stats_query.h"
+#include "queue/stats_history.h"
+
+#define PERIOD_MS 300000
+#define DAY_ROWS  288
+#define FIRST_DAY (WORLD_WALL_MS / STATS_DAY_MS)
+
+static struct world w;
+
+static void
+setup(void)
+{
+    fixture_begin(&w);
+    w.is_paging = true;
+}
+
+static void
+teardown(void)
+{
+    fixture_end(&w);
+}
+
+static void
+advance(int periods)
+{
+    for (int i = 0; i < periods; i++) {
+        world_tick(&w, PERIOD_MS);
+        world_commit(&w);
+    }
+}
+
+/* Checks that today's rows are one period apart, and returns the number of rows with
+ * messages. */
+static uint32_t
+read_today(uint32_t *ret_count)
+{
+    struct stats_row_view *rows = NULL;
+    uint32_t busy = 0;
+    uint64_t today = w.b->clock.time_ms / STATS_DAY_MS;
+    uint64_t steps = work_turn_steps(w.b);
+    ck_assert_int_eq(stats_read(w.b, world_queue(&w), false, today, &rows, ret_count),
+                     ST_OK);
+    ck_assert_uint_ge(work_turn_steps(w.b) - steps, *ret_count * WORK_VISIT_STEPS);
+    for (uint32_t i = 0; i < *ret_count; i++) {
+        busy += rows[i].columns[0] > 0;
+        if (i > 0)
+            ck_assert_uint_eq(rows[i].at_secs, rows[i - 1].at_secs + PERIOD_MS / 1000);
+    }
+    mem_free(rows);
+    return busy;
+}
+
+START_TEST(an_idle_queue_stores_one_row_and_reports_every_period)
+{
+    uint32_t count = 0;
+    advance(20);
+    ck_assert_uint_eq(world_queue(&w)->stats->row_count, 1);
+    ck_assert_uint_eq(read_today(&count), 0);
+    ck_assert_uint_eq(count, 20);
+    send_text(&w, "one", 0);
+    advance(3);
+    struct api_receipt_handle handle = receive(&w);
+    ck_assert_uint_eq(delete_message(&w, &handle), 0);
+    advance(7);
+    ck_assert_uint_eq(world_queue(&w)->stats->row_count, 5);
+    ck_assert_uint_eq(read_today(&count), 3);
+    ck_assert_uint_eq(count, 30);
+    advance(288); /* The queue was idle yesterday, and no row is stored today. */
+    ck_assert_uint_eq(world_queue(&w)->stats->row_count, 5);
+    ck_assert_uint_eq(read_today(&count), 0);
+    ck_assert_uint_eq(count, 30 + 1); /* This includes the row at midnight. */
+}
+END_TEST
+
+START_TEST(a_usage_row_does_not_count_as_queue_activity)
+{
+    advance(100);
+    uint64_t count = world_queue(&w)->usage->row_count;
+    advance(100);
+    ck_assert_uint_eq(world_queue(&w)->usage->row_count, count);
+}
+END_TEST
+
+START_TEST(rows_of_many_queues_are_written_over_several_ticks)
+{
+    enum { TICK_ROWS = 256 };
+    char name[] = "q000";
+    for (int i = 0; i < 2 * TICK_ROWS; i++) {
+        name[1] = (char)('0' + i / 100);
+        name[2] = (char)('0' + i / 10 % 10);
+        name[3] = (char)('0' + i % 10);
+        create_queue(&w, name);
+    }
+    w.b->work.limits[WORK_TIMERS].class_steps = TICK_ROWS * WORK_DECISION_STEPS;
+    world_tick(&w, PERIOD_MS);
+    uint64_t rows = 0;
+    for (int tick = 0; tick < 20; tick++) {
+        uint64_t before = rows;
+        rows = 0;
+        LIST_FOREACH (node, &w.state->queues)
+            rows += CONTAINER_OF(node, struct queue, in_state)->stats->row_count;
+        ck_assert_uint_le(rows - before, TICK_ROWS);
+        world_tick(&w, 1);
+        world_commit(&w);
+    }
+    ck_assert_uint_eq(rows, 2 * TICK_ROWS + 1);
+}
+END_TEST
+
+/* --- Sealed rows --- */
+
+struct day {
+    unsigned code;
+    uint32_t rows;
+    uint32_t busy; /* The rows whose first column is not 0. */
+};
+
+/* Requests the rows of a day, which is counted from the start of the test. */
+static struct request *
+request_day(enum admin_command command, uint64_t day)
+{
+    struct request *r = world_request(RPC_ADMIN, 77);
+    r->admin->command = command;
+    r->admin->has_date = true;
+    r->admin->day = (uint32_t)(FIRST_DAY + day);
+    world_drain(&w);
+    ck_assert_int_eq(broker_admin_request(w.b, slice_from_text("demo"), r), ST_OK);
+    return r;
+}
+
+static struct day
+await_day(struct request *r)
+{
+    struct mail_list outgoing = {0};
+    for (world_commit(&w); world_rpc(&w, &outgoing) == NULL; world_commit(&w))
+        world_tick(&w, 1);
+    struct day day = {.code = r->reply.code, .rows = r->reply.row_count};
+    const struct stats_row_view *rows = r->reply.history;
+    bool is_ordered = true;
+    for (uint32_t i = 0; i < day.rows; i++) {
+        day.busy += rows[i].columns[0] > 0;
+        is_ordered = is_ordered && rows[i].at_secs / 86400 == r->admin->day &&
+                     (i == 0 || rows[i].at_secs > rows[i - 1].at_secs);
+    }
+    ck_assert(is_ordered);
+    rpc_free(&r->rpc);
+    return day;
+}
+
+static struct day
+read_day(uint64_t day)
+{
+    return await_day(request_day(ADMIN_GETSTATS, day));
+}
+
+static void
+advance_days(int days)
+{
+    uint64_t max_bytes = 0;
+    for (int i = 0; i < days * DAY_ROWS; i++) {
+        advance(1);
+        const struct queue *q = world_queue(&w);
+        max_bytes = max_u64(max_bytes, q->stats->rows.size + q->usage->rows.size);
+    }
+    ck_assert_uint_le(max_bytes, QUEUE_STATS_BYTES);
+}
+
+static void
+remove_message(void)
+{
+    struct api_receipt_handle handle = receive(&w);
+    ck_assert_uint_eq(delete_message(&w, &handle), 0);
+}
+
+START_TEST(busy_and_idle_days_are_read_from_one_file_after_failovers)
+{
+    for (int round = 0; round < 3; round++) {
+        send_text(&w, "one", 0);
+        advance_days(3);
+        remove_message();
+        advance_days(3);
+        world_fail_over(&w);
+    }
+    ck_assert_uint_eq(w.file_count, 1);
+    for (uint64_t day = 1; day < 18; day++) {
+        static const uint32_t busy[] = {DAY_ROWS - 1, DAY_ROWS, DAY_ROWS, 1, 0, 0};
+        ck_assert_uint_eq(read_day(day).rows, DAY_ROWS);
+        ck_assert_uint_eq(read_day(day).busy, busy[day % 6]);
+        ck_assert_uint_eq(await_day(request_day(ADMIN_GETUSAGE, day)).rows, 48);
+    }
+    ck_assert_uint_eq(read_day(19).rows, 0);
+}
+END_TEST
+
+START_TEST(each_retention_period_applies_and_expired_files_are_deleted)
+{
+    set_setting(&w, SETTING_STATS_RETENTION_YRS, 1);
+    set_setting(&w, SETTING_USAGE_RETENTION_YRS, 2);
+    send_text(&w, "one", 0);
+    advance_days(1200);
+    ck_assert_uint_eq(w.file_count, 5);
+    ck_assert_uint_eq(read_day(1200 - 367).rows, 0);
+    for (uint64_t day = 1200 - 366; day < 1200; day++)
+        ck_assert_uint_eq(read_day(day).busy, DAY_ROWS);
+    ck_assert_uint_eq(await_day(request_day(ADMIN_GETUSAGE, 1200 - 733)).rows, 0);
+    ck_assert_uint_eq(await_day(request_day(ADMIN_GETUSAGE, 1200 - 732)).rows, 48);
+}
+END_TEST
+
+START_TEST(a_queue_that_is_idle_for_longer_than_the_retention_reports_every_period)
+{
+    set_setting(&w, SETTING_STATS_RETENTION_YRS, 1);
+    advance_days(370);
+    ck_assert_uint_eq(read_day(100).rows, DAY_ROWS);
+    ck_assert_uint_eq(w.file_count, 0);
+}
+END_TEST
+
+/* Starts or ends one of three kinds of shortage. */
+static void
+set_shortage(int kind, bool is_short)
+{
+    if (kind == 0)
+        broker_set_disk_space(w.b, !is_short);
+    else if (kind == 1)
+        broker_set_free_space(w.b, STORE_BACKLOG,
+                              (struct disk_space){is_short ? 1000 : 1000000, 1000});
+    else
+        memory_init(&w.b->memory, is_short ? memory_used_bytes(w.b) : 0);
+}
+
+START_TEST(a_long_shortage_discards_the_oldest_rows_in_memory)
+{
+    send_text(&w, "one", 0);
+    set_shortage(_i, true);
+    advance_days(1);
+    ck_assert_uint_eq(broker_stats_discarded(w.b), 0);
+    advance_days(4);
+    ck_assert_uint_gt(broker_stats_discarded(w.b), 0);
+    ck_assert_uint_eq(w.file_count, 0);
+    set_shortage(_i, false);
+    advance_days(3);
+    ck_assert_uint_eq(read_day(2).rows, 0);
+    ck_assert_uint_ge(read_day(4).rows, DAY_ROWS / 2);
+    ck_assert_uint_eq(read_day(5).rows, DAY_ROWS);
+}
+END_TEST
+
+START_TEST(an_uncommitted_seal_is_rolled_back)
+{
+    send_text(&w, "one", 0);
+    while (w.state->stats_segments == 0) {
+        world_commit(&w);
+        world_tick(&w, PERIOD_MS);
+    }
+    (void)request_day(ADMIN_GETSTATS, 0);
+    world_tick(&w, 1);
+    world_fail_over(&w);
+    ck_assert_uint_eq(w.other->stats_segments, 0);
+    ck_assert_pstr_eq(world_check(&w), NULL);
+}
+END_TEST
+
+START_TEST(corruption_is_repaired_or_loses_only_its_block)
+{
+    send_text(&w, "one", 0);
+    advance_days(4);
+    w.files[0].is_unavailable = true;
+    ck_assert_uint_eq(read_day(1).code, FAILURE_BACKLOG_READ);
+    w.files[0].is_unavailable = false;
+    w.files[0].corrupt_at = 500;
+    ck_assert_uint_eq(read_day(0).rows, DAY_ROWS - 1);
+    w.files[0].bytes.data[5] ^= 1;
+    ck_assert_uint_lt(read_day(0).rows, DAY_ROWS - 1);
+    ck_assert_uint_eq(read_day(1).rows, DAY_ROWS);
+}
+END_TEST
+
+START_TEST(dropping_a_statistics_segment_recovers_no_messages)
+{
+    send_text(&w, "one", 0);
+    advance_days(2);
+    broker_recovery_start(w.b, world_queue(&w)->number, w.files[0].segment);
+    while (broker_recovery_progress(w.b)->stage == RECOVERY_READING)
+        world_tick(&w, 1);
+    ck_assert_uint_eq(broker_recovery_finish(w.b), 0);
+    advance_days(2);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
+    ck_assert_uint_eq(read_day(0).rows, 0);
+    ck_assert_uint_eq(read_day(2).rows, DAY_ROWS);
+}
+END_TEST
+
+START_TEST(deleting_a_queue_deletes_its_statistics_and_ends_a_query)
+{
+    uint64_t batch;
+    send_text(&w, "one", 0);
+    advance_days(2);
+    struct request *r = request_day(ADMIN_GETSTATS, 0);
+    world_tick(&w, 1);
+    ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
+    ck_assert_uint_eq(await_day(r).code, FAILURE_NO_QUEUE);
+    ck_assert_uint_eq(w.file_count, 0);
+    ck_assert_uint_eq(memory_used_bytes(w.b), 0);
+}
+END_TEST
+
+Suite *
+suite_stats(void)
+{
+    Suite *suite = suite_create("stats");
+    TCase *tc = tcase_create("stats");
+    tcase_set_timeout(tc, 120);
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_test(tc, an_idle_queue_stores_one_row_and_reports_every_period);
+    tcase_add_test(tc, rows_of_many_queues_are_written_over_several_ticks);
+    tcase_add_test(tc, a_usage_row_does_not_count_as_queue_activity);
+    tcase_add_test(tc, busy_and_idle_days_are_read_from_one_file_after_failovers);
+    tcase_add_test(tc, each_retention_period_applies_and_expired_files_are_deleted);
+    tcase_add_test(
+        tc, a_queue_that_is_idle_for_longer_than_the_retention_reports_every_period);
+    tcase_add_loop_test(tc, a_long_shortage_discards_the_oldest_rows_in_memory, 0, 3);
+    tcase_add_test(tc, an_uncommitted_seal_is_rolled_back);
+    tcase_add_test(tc, corruption_is_repaired_or_loses_only_its_block);
+    tcase_add_test(tc, dropping_a_statistics_segment_recovers_no_messages);
+    tcase_add_test(tc, deleting_a_queue_deletes_its_statistics_and_ends_a_query);
+    suite_add_tcase(suite, tc);
+    return suite;
+}

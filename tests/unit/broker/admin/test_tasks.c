@@ -1,0 +1,398 @@
+/* Tests redrive and move tasks (queue/task.h and broker/admin/task.h) and the API requests
+ * that manage moves. */
+#include "broker/admin/task.h"
+
+#include "queue/snapshot/snapshot_write.h"
+#include "tests/unit/broker/support/api_helpers.h"
+#include "tests/unit/broker/suites.h"
+
+static struct queue *
+named(struct world *w, const char *name)
+{
+    return state_queue_by_name(w->state, slice_from_text(name));
+}
+
+static const struct queue_task *
+newest(struct world *w, const char *name)
+{
+    return task_by_age(named(w, name), 0);
+}
+
+static void
+advance(struct world *w, int ticks, uint64_t each_ms)
+{
+    for (; ticks > 0; ticks--) {
+        world_tick(w, each_ms);
+        world_commit(w);
+    }
+    ck_assert_pstr_eq(world_check(w), NULL);
+}
+
+static void
+dead_letter_next(struct world *w)
+{
+    struct api_receipt_handle handle = receive(w);
+    ck_assert_uint_eq(settle_by_handle(w, API_EXTEND, &handle, 0, 0), 0);
+}
+
+/* Starts a leader on which "demo" has dead-lettered the given number of messages. For
+ * TASK_MOVE, they are waiting in "dlq". */
+static void
+begin(struct world *w, enum task_kind kind, int dead)
+{
+    fixture_begin(w);
+    create_queue(w, "dlq");
+    set_setting(w, SETTING_MAX_DELIVERIES, 1);
+    if (kind == TASK_MOVE)
+        set_setting(w, SETTING_DEAD_LETTER_QUEUE, named(w, "dlq")->number);
+    for (; dead > 0; dead--) {
+        send_text(w, "poison", 0);
+        dead_letter_next(w);
+    }
+}
+
+static const char *
+source(int kind)
+{
+    return kind == TASK_MOVE ? "dlq" : "demo";
+}
+
+static unsigned
+start(struct world *w, enum task_kind kind, uint32_t rate)
+{
+    struct task_spec spec = {.kind = kind, .rate = rate};
+    unsigned code = broker_start_task(w->b, named(w, source((int)kind)), &spec);
+    world_commit(w);
+    return code;
+}
+
+static unsigned
+move_demo(struct world *w, const char *target)
+{
+    struct task_spec spec = {.kind = TASK_MOVE, .target = slice_from_text(target)};
+    return broker_start_task(w->b, world_queue(w), &spec);
+}
+
+static void
+expect(struct world *w, const char *name, enum task_state state, uint64_t moved)
+{
+    ck_assert_int_eq(newest(w, name)->state, state);
+    ck_assert_uint_eq(newest(w, name)->moved, moved);
+}
+
+START_TEST(a_long_poll_gets_a_redriven_message_with_a_reset_delivery_count)
+{
+    struct world w;
+    begin(&w, (enum task_kind)_i, 0);
+    struct uuid id = send_text(&w, "poison", 0);
+    dead_letter_next(&w);
+    struct api_request *poll = demo_request(API_RECEIVE, 7, 1);
+    poll->has_wait = true;
+    poll->wait_secs = 20;
+    ck_assert_ptr_null(execute(&w, poll));
+    ck_assert_uint_eq(start(&w, (enum task_kind)_i, 0), 0);
+    advance(&w, 2, 1);
+    expect(&w, source(_i), TASK_FINISHED, 1);
+    ck_assert_ptr_eq(next_reply(&w), poll);
+    ck_assert_int_eq(uuid_compare(&poll->messages[0].handle.id, &id), 0);
+    ck_assert_uint_eq(poll->messages[0].deliveries, 1);
+    ck_assert_str_eq(poll->messages[0].source_queue, "");
+    rpc_free(&poll->rpc);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_task_keeps_its_rate_and_can_be_cancelled)
+{
+    struct world w;
+    begin(&w, (enum task_kind)_i, 40);
+    ck_assert_uint_eq(start(&w, (enum task_kind)_i, 15), 0);
+    ck_assert_uint_eq(start(&w, (enum task_kind)_i, 0), FAILURE_TASK_RUNNING);
+    advance(&w, 2020, 1);
+    expect(&w, source(_i), TASK_RUNNING, 30);
+    ck_assert_uint_eq(newest(&w, source(_i))->total, 40);
+    struct uuid id = newest(&w, source(_i))->id;
+    ck_assert_uint_eq(broker_cancel_task(w.b, named(&w, source(_i)), &id), 0);
+    ck_assert_uint_eq(broker_cancel_task(w.b, named(&w, source(_i)), &id),
+                      FAILURE_NO_TASK);
+    advance(&w, 5, 1000);
+    expect(&w, source(_i), TASK_CANCELLED, 30);
+    ck_assert_uint_eq(world_queue(&w)->waiting.count, 30);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(the_next_leader_resumes_a_task_and_skips_newer_dead_letters)
+{
+    struct world w;
+    begin(&w, (enum task_kind)_i, 3);
+    ck_assert_uint_eq(start(&w, (enum task_kind)_i, 1), 0);
+    advance(&w, 1, 1000);
+    dead_letter_next(&w);
+    world_tick(&w, 1000); /* This step is never committed. */
+    expect(&w, source(_i), TASK_RUNNING, 2);
+    world_fail_over(&w);
+    expect(&w, source(_i), TASK_RUNNING, 1);
+    advance(&w, 5, 1000);
+    expect(&w, source(_i), TASK_FINISHED, 3);
+    ck_assert_uint_eq(world_queue(&w)->waiting.count, 2);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_step_waits_for_the_commit_of_the_previous_step)
+{
+    struct world w;
+    begin(&w, TASK_MOVE, 0);
+    send_many(&w, 2400);
+    ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
+    for (int i = 0; i < 5; i++)
+        world_tick(&w, 10);
+    expect(&w, "demo", TASK_RUNNING, TASK_STEP_MESSAGES);
+    advance(&w, 3, 10);
+    expect(&w, "demo", TASK_FINISHED, 2400);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_move_keeps_delays_and_counts_what_remains)
+{
+    struct world w;
+    begin(&w, TASK_MOVE, 0);
+    send_text(&w, "held", 0);
+    receive(&w);
+    struct uuid delayed = send_text(&w, "delayed", 5);
+    uint64_t due_ms = queue_message(world_queue(&w), &delayed)->ready_ms;
+    struct uuid id = send_text(&w, "ready", 0);
+    set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
+    send_text(&w, "volatile", 0);
+    ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
+    advance(&w, 1, 1);
+    expect(&w, "demo", TASK_FINISHED, 2);
+    ck_assert_ptr_nonnull(queue_message(named(&w, "dlq"), &id));
+    const struct message *m = queue_message(named(&w, "dlq"), &delayed);
+    ck_assert_uint_eq(m->ready_ms, due_ms);
+    ck_assert_uint_ge(message_retained_since_ms(m), due_ms);
+    ck_assert_uint_eq(newest(&w, "demo")->remaining[REMAINING_IN_FLIGHT], 1);
+    ck_assert_uint_eq(newest(&w, "demo")->remaining[REMAINING_WAITING], 1);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(only_an_ordered_queue_restarts_the_retention_of_a_dead_letter)
+{
+    struct world w;
+    begin(&w, TASK_MOVE, 0);
+    if (_i == 1)
+        set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    struct uuid id = send_text(&w, "poison", 0);
+    advance(&w, 1, 60000);
+    dead_letter_next(&w);
+    ck_assert_uint_eq(queue_message(named(&w, "dlq"), &id)->delivery.renewed_secs,
+                      _i == 1 ? 60 : 0);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_redrive_passes_many_other_messages_in_a_shared_queue)
+{
+    struct world w;
+    const struct task_spec spec = {.kind = TASK_REDRIVE, .rate = 1};
+    begin(&w, TASK_MOVE, 0);
+    send_many(&w, LIMIT_BULK_MESSAGES + 80);
+    ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
+    advance(&w, 12, 2);
+    for (int i = 0; i < 2; i++) {
+        send_text(&w, "poison", 0);
+        dead_letter_next(&w);
+    }
+    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &spec), 0);
+    advance(&w, 3, 500);
+    expect(&w, "demo", TASK_RUNNING, 1);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, 0);
+    advance(&w, 1, 1000);
+    expect(&w, "demo", TASK_CANCELLED, 1);
+    ck_assert_uint_eq(named(&w, "dlq")->counts.messages, LIMIT_BULK_MESSAGES + 81);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_redrive_drains_a_queue_that_is_full_of_its_own_dead_letters)
+{
+    struct world w;
+    begin(&w, TASK_MOVE, 1);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, 0);
+    send_text(&w, "newer", 0);
+    dead_letter_next(&w);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, named(&w, "dlq")->number);
+    set_setting(&w, SETTING_MAX_MESSAGES, 1);
+    ck_assert_uint_eq(start(&w, TASK_REDRIVE, 0), 0);
+    advance(&w, 4, 1000);
+    expect(&w, "demo", TASK_RUNNING, 1);
+    struct api_receipt_handle handle = receive(&w);
+    ck_assert_uint_eq(settle_by_handle(&w, API_DELETE, &handle, 0, 0), 0);
+    advance(&w, 2, 1000);
+    expect(&w, "demo", TASK_FINISHED, 2);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_task_waits_for_capacity_and_eventually_fails)
+{
+    struct world w;
+    begin(&w, TASK_MOVE, 3);
+    set_setting(&w, SETTING_MAX_MESSAGES, 1);
+    ck_assert_uint_eq(start(&w, TASK_MOVE, 0), 0);
+    advance(&w, 5, 1000);
+    expect(&w, "dlq", TASK_RUNNING, 1);
+    struct api_receipt_handle handle = receive(&w);
+    ck_assert_uint_eq(delete_message(&w, &handle), 0);
+    broker_set_disk_space(w.b, false);
+    advance(&w, 5, 1000);
+    expect(&w, "dlq", TASK_RUNNING, 2); /* A move needs no disk space. */
+    broker_set_disk_space(w.b, true);
+    advance(&w, 2, TASK_STALL_TIMEOUT_MS);
+    expect(&w, "dlq", TASK_FAILED, 2);
+    ck_assert_uint_eq(newest(&w, "dlq")->failure, FAILURE_TARGET_FULL);
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_task_fails_without_a_target_queue)
+{
+    struct world w;
+    uint64_t batch;
+    begin(&w, TASK_MOVE, 1);
+    send_text(&w, "never dead-lettered", 0);
+    ck_assert_uint_eq(move_demo(&w, "none"), FAILURE_NO_TARGET);
+    ck_assert_uint_eq(move_demo(&w, "demo"), FAILURE_NO_TARGET);
+    ck_assert_uint_eq(move_demo(&w, ""), 0);
+    advance(&w, 1, 1);
+    ck_assert_uint_eq(newest(&w, "demo")->failure, FAILURE_NO_SOURCE_QUEUE);
+    ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
+    /* This task is deleted with its queue. */
+    ck_assert_uint_eq(start(&w, TASK_MOVE, 1), 0);
+    ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("dlq"), &batch), ST_OK);
+    create_queue(&w, "dlq"); /* A different queue with the same name. */
+    advance(&w, 2, 1000);
+    expect(&w, "demo", TASK_FAILED, 0);
+    ck_assert_uint_eq(newest(&w, "demo")->failure, FAILURE_NO_TARGET);
+    fixture_end(&w);
+}
+END_TEST
+
+static struct state *
+through_snapshot(struct state *s)
+{
+    struct snapshot_loader *loader = snapshot_loader_new();
+    struct snapshot *snapshot = snapshot_begin(s);
+    snapshot_step(snapshot, UINT32_MAX);
+    struct blob *complete = snapshot_next(snapshot);
+    ck_assert_int_eq(snapshot_loader_feed(loader, blob_slice(complete)), ST_OK);
+    ck_assert_int_eq(snapshot_loader_finish(loader, &s), ST_OK);
+    blob_put(complete);
+    snapshot_end(snapshot);
+    return s;
+}
+
+START_TEST(recent_and_running_tasks_survive_a_snapshot)
+{
+    struct world w;
+    begin(&w, TASK_REDRIVE, 2);
+    ck_assert_uint_eq(start(&w, TASK_REDRIVE, 1), 0);
+    for (int i = 0; i < 2 * TASKS_RETAINED; i++) {
+        ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
+        advance(&w, 1, 1);
+    }
+    struct state *loaded = through_snapshot(w.other);
+    state_free(w.other);
+    w.other = loaded;
+    world_fail_over(&w);
+    advance(&w, 3, 1000);
+    ck_assert_uint_eq(task_by_age(world_queue(&w), TASKS_RETAINED - 1)->moved, 2);
+    ck_assert_ptr_null(task_by_age(world_queue(&w), TASKS_RETAINED));
+    ck_assert_str_eq(newest(&w, "demo")->target_name, "dlq");
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(api_requests_start_list_and_cancel_moves)
+{
+    struct world w;
+    begin(&w, TASK_MOVE, 1);
+    struct api_request *refused = execute(&w, demo_request(API_MOVE_START, 1, 0));
+    ck_assert_uint_eq(refused->code, FAILURE_NO_SOURCE);
+    rpc_free(&refused->rpc);
+    static const struct {
+        enum api_operation operation;
+        uint32_t count;
+        enum task_state state;
+    } steps[] = {
+        {API_MOVE_START, 1, TASK_RUNNING},
+        {API_MOVE_CANCEL, 1, TASK_CANCELLED},
+        {API_MOVE_START, 1, TASK_RUNNING},
+        {API_MOVE_LIST, 2, TASK_RUNNING},
+    };
+    struct uuid id = {{0}};
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+        struct api_request *api_request =
+            api_request_new(steps[i].operation, 1, slice_from_text("dlq"), 0);
+        api_request->count = API_TASKS;
+        api_request->task = id;
+        ck_assert_uint_eq(execute(&w, api_request)->task_count, steps[i].count);
+        ck_assert_int_eq(api_request->tasks[0].state, steps[i].state);
+        id = api_request->tasks[0].id;
+        rpc_free(&api_request->rpc);
+    }
+    fixture_end(&w);
+}
+END_TEST
+
+START_TEST(a_redrive_restarts_the_retention_period)
+{
+    struct world w;
+    begin(&w, (enum task_kind)_i, 2);
+    set_setting(&w, SETTING_RETENTION_SECS, 100);
+    advance(&w, 1, 500000);
+    send_text(&w, "has a later id and expires first", 0);
+    advance(&w, 1, 50000);
+    ck_assert_uint_eq(start(&w, (enum task_kind)_i, 0), 0);
+    advance(&w, 1, 1);
+    state_free(through_snapshot(w.other));
+    world_fail_over(&w);
+    advance(&w, 99, 1000);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 2);
+    ck_assert_uint_gt(receive(&w).lease, 0);
+    advance(&w, 3, 1000);
+    ck_assert_uint_eq(receive(&w).lease, 0);
+    fixture_end(&w);
+}
+END_TEST
+
+Suite *
+suite_tasks(void)
+{
+    Suite *suite = suite_create("tasks");
+    TCase *tc = tcase_create("tasks");
+    tcase_add_loop_test(tc,
+                        a_long_poll_gets_a_redriven_message_with_a_reset_delivery_count,
+                        TASK_REDRIVE, TASK_MOVE + 1);
+    tcase_add_loop_test(tc, a_task_keeps_its_rate_and_can_be_cancelled, TASK_REDRIVE,
+                        TASK_MOVE + 1);
+    tcase_add_loop_test(tc, the_next_leader_resumes_a_task_and_skips_newer_dead_letters,
+                        0, TASK_MOVE + 1);
+    tcase_add_test(tc, a_step_waits_for_the_commit_of_the_previous_step);
+    tcase_add_test(tc, a_move_keeps_delays_and_counts_what_remains);
+    tcase_add_loop_test(
+        tc, only_an_ordered_queue_restarts_the_retention_of_a_dead_letter, 0, 2);
+    tcase_add_test(tc, a_redrive_passes_many_other_messages_in_a_shared_queue);
+    tcase_add_test(tc, a_redrive_drains_a_queue_that_is_full_of_its_own_dead_letters);
+    tcase_add_test(tc, a_task_waits_for_capacity_and_eventually_fails);
+    tcase_add_test(tc, a_task_fails_without_a_target_queue);
+    tcase_add_test(tc, recent_and_running_tasks_survive_a_snapshot);
+    tcase_add_test(tc, api_requests_start_list_and_cancel_moves);
+    tcase_add_loop_test(tc, a_redrive_restarts_the_retention_period, TASK_REDRIVE,
+                        TASK_MOVE + 1);
+    suite_add_tcase(suite, tc);
+    return suite;
+}

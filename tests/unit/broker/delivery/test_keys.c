@@ -1,0 +1,274 @@
+/* Tests how key-mode affects the delivery of messages with message keys. Each body is
+ * one letter, so a reply is compared as a string of letters. */
+#include "tests/unit/broker/support/api_helpers.h"
+#include "tests/unit/broker/suites.h"
+
+#include "broker/internal.h"
+#include "rpc/api_request.h"
+
+#include <string.h>
+
+static struct world w;
+
+/* The latest receipt handle of each message, indexed by its one-letter body. */
+static struct api_receipt_handle handles[256];
+static uint8_t priority; /* The priority of new messages, or 0 for the default. */
+
+static void
+setup(void)
+{
+    fixture_begin(&w);
+    priority = 0;
+}
+
+static void
+teardown(void)
+{
+    fixture_end(&w);
+}
+
+/* Sends one message for each letter. */
+static void
+send_letters(const char *letters, const char *key, uint32_t delay_secs)
+{
+    for (; *letters != '\0'; letters++) {
+        char body[2] = {*letters, '\0'};
+        struct api_request *api_request = demo_request(API_SEND, 1, 1);
+        struct api_send *send = &api_request->send[0];
+        fill_send(send, "");
+        blob_put(send->publish.body);
+        send->publish.body = world_body(body, key);
+        send->publish.fields.key_size = (uint8_t)strlen(key);
+        send->publish.fields.delay_secs = delay_secs;
+        if (priority != 0)
+            send->publish.fields.priority = priority;
+        send->publish.uses_default_delay = false;
+        struct api_request *reply = execute(&w, api_request);
+        ck_assert_ptr_nonnull(reply);
+        ck_assert_uint_eq(reply->code + reply->results[0].code, 0);
+        rpc_free(&reply->rpc);
+    }
+}
+
+static const char *
+letters_of(struct api_request *reply)
+{
+    static char letters[17];
+    memset(letters, 0, sizeof letters);
+    ck_assert_ptr_nonnull(reply);
+    for (unsigned i = 0; i < reply->message_count; i++) {
+        uint8_t letter = reply->messages[i].body->data[0];
+        handles[letter] = reply->messages[i].handle;
+        letters[i] = (char)letter;
+    }
+    rpc_free(&reply->rpc);
+    return letters;
+}
+
+/* Receives up to max messages and returns their letters. */
+static const char *
+receive_letters(uint8_t max)
+{
+    struct api_request *api_request = demo_request(API_RECEIVE, 2, max);
+    api_request->has_lease = true;
+    api_request->lease_secs = 10;
+    return letters_of(execute(&w, api_request));
+}
+
+static void
+delete_letter(char letter)
+{
+    ck_assert_uint_eq(delete_message(&w, &handles[(uint8_t)letter]), 0);
+}
+
+static void
+requeue(char letter)
+{
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handles[(uint8_t)letter], 0, 0),
+                      0);
+}
+
+START_TEST(ordered_blocks_a_key_while_an_earlier_message_is_in_flight)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    send_letters("abcd", "one", 0);
+    send_letters("xy", "two", 0);
+    ck_assert_str_eq(receive_letters(3), "abc");
+    ck_assert_str_eq(receive_letters(10), "xy");
+    requeue('c');
+    ck_assert_str_eq(receive_letters(10), "");
+    requeue('a');
+    ck_assert_str_eq(receive_letters(10), "a");
+    delete_letter('a');
+    ck_assert_str_eq(receive_letters(10), "");
+    delete_letter('b');
+    ck_assert_str_eq(receive_letters(10), "cd");
+}
+END_TEST
+
+START_TEST(ordered_keeps_the_position_of_requeued_messages)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, 5);
+    send_letters("abc", "one", 0);
+    ck_assert_str_eq(receive_letters(2), "ab");
+    world_tick(&w, 10000); /* Both leases expire. */
+    ck_assert_str_eq(receive_letters(10), "");
+    world_tick(&w, 5000);
+    ck_assert_str_eq(receive_letters(10), "abc");
+}
+END_TEST
+
+START_TEST(ordered_is_not_reordered_by_a_delay)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    send_letters("a", "one", 5);
+    send_letters("b", "one", 0);
+    send_letters("x", "", 5);
+    send_letters("yz", "", 0);
+    ck_assert_str_eq(receive_letters(10), "yz");
+    world_tick(&w, 5000);
+    ck_assert_str_eq(receive_letters(10), "abx");
+}
+END_TEST
+
+START_TEST(ordered_continues_when_the_first_message_is_dead_lettered)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    set_setting(&w, SETTING_WAIT_SECS, 20);
+    send_letters("ab", "one", 0);
+    ck_assert_str_eq(receive_letters(1), "a");
+    ck_assert_ptr_null(execute(&w, demo_request(API_RECEIVE, 5, 10)));
+    world_tick(&w, 10000);
+    ck_assert_str_eq(letters_of(next_reply(&w)), "b");
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, 1);
+}
+END_TEST
+
+START_TEST(ordered_pushes_one_message_per_key_at_a_time)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    subscribe(&w, 20);
+    send_letters("ab", "one", 0);
+    send_letters("x", "two", 0);
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 2);
+    ck_assert_str_eq(receive_letters(10), "");
+}
+END_TEST
+
+START_TEST(limit_caps_the_in_flight_messages_of_a_key)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_LIMIT);
+    set_setting(&w, SETTING_KEY_LIMIT, 2);
+    send_letters("abcd", "one", 0);
+    send_letters("x", "two", 0);
+    send_letters("yz", "", 0);
+    ck_assert_str_eq(receive_letters(10), "abxyz");
+    delete_letter('b');
+    ck_assert_str_eq(receive_letters(10), "c");
+    set_setting(&w, SETTING_WAIT_SECS, 20);
+    ck_assert_ptr_null(execute(&w, demo_request(API_RECEIVE, 5, 10)));
+    set_setting(&w, SETTING_KEY_LIMIT, 3);
+    ck_assert_str_eq(letters_of(next_reply(&w)), "d");
+}
+END_TEST
+
+START_TEST(limit_applies_to_extending_an_expired_lease)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_LIMIT);
+    send_letters("ab", "one", 0);
+    ck_assert_str_eq(receive_letters(10), "a");
+    world_tick(&w, 9000);
+    send_letters("x", "one", 0);
+    world_tick(&w, 1000); /* Message a now waits behind b and x. */
+    ck_assert_str_eq(receive_letters(10), "b");
+    ck_assert_uint_eq(
+        settle_by_handle(&w, API_EXTEND, &handles['a'], 20, API_ACCEPTS_OVERDUE),
+        FAILURE_NO_LEASE);
+    delete_letter('b');
+    ck_assert_uint_eq(
+        settle_by_handle(&w, API_EXTEND, &handles['a'], 20, API_ACCEPTS_OVERDUE), 0);
+    ck_assert_str_eq(receive_letters(10), "");
+}
+END_TEST
+
+START_TEST(fair_serves_the_key_with_the_fewest_in_flight)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_FAIR);
+    send_letters("abcd", "one", 0);
+    send_letters("xy", "two", 0);
+    send_letters("l", "late", 5);
+    ck_assert_str_eq(receive_letters(3), "axb");
+    ck_assert_str_eq(receive_letters(1), "y");
+    world_tick(&w, 5000);
+    ck_assert_str_eq(receive_letters(10), "lcd");
+}
+END_TEST
+
+START_TEST(priorities_apply_across_keys_but_not_within_an_ordered_key)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    send_letters("a", "one", 0);
+    priority = 1;
+    send_letters("b", "one", 0);
+    send_letters("x", "two", 0);
+    ck_assert_str_eq(receive_letters(10), "xab");
+    delete_letter('x');
+    delete_letter('a');
+    delete_letter('b');
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_LIMIT);
+    send_letters("l", "one", 5);
+    priority = 0;
+    send_letters("ab", "one", 0);
+    ck_assert_str_eq(receive_letters(10), "a");
+    world_tick(&w, 5000);
+    delete_letter('a');
+    ck_assert_str_eq(receive_letters(10), "l");
+}
+END_TEST
+
+START_TEST(the_mode_changes_only_while_the_queue_is_empty)
+{
+    uint64_t batch;
+    struct record_settings_set set = {.count = 1,
+                                      .items = {{SETTING_KEY_MODE, KEY_MODE_ORDERED}}};
+    send_letters("a", "one", 0);
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch),
+                     ST_EXISTS);
+    /* Setting the mode that the queue already has is allowed. */
+    set.items[0].value = KEY_MODE_NONE;
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch),
+                     ST_OK);
+}
+END_TEST
+
+START_TEST(a_peek_shows_messages_that_a_key_blocks)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    send_letters("abc", "one", 0);
+    ck_assert_str_eq(receive_letters(1), "a");
+    ck_assert_str_eq(letters_of(execute(&w, demo_request(API_PEEK, 2, 10))), "bc");
+}
+END_TEST
+
+Suite *
+suite_keys(void)
+{
+    Suite *suite = suite_create("keys");
+    TCase *tc = tcase_create("keys");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_test(tc, ordered_blocks_a_key_while_an_earlier_message_is_in_flight);
+    tcase_add_test(tc, ordered_keeps_the_position_of_requeued_messages);
+    tcase_add_test(tc, ordered_is_not_reordered_by_a_delay);
+    tcase_add_test(tc, ordered_continues_when_the_first_message_is_dead_lettered);
+    tcase_add_test(tc, ordered_pushes_one_message_per_key_at_a_time);
+    tcase_add_test(tc, limit_caps_the_in_flight_messages_of_a_key);
+    tcase_add_test(tc, limit_applies_to_extending_an_expired_lease);
+    tcase_add_test(tc, fair_serves_the_key_with_the_fewest_in_flight);
+    tcase_add_test(tc, priorities_apply_across_keys_but_not_within_an_ordered_key);
+    tcase_add_test(tc, the_mode_changes_only_while_the_queue_is_empty);
+    tcase_add_test(tc, a_peek_shows_messages_that_a_key_blocks);
+    suite_add_tcase(suite, tc);
+    return suite;
+}

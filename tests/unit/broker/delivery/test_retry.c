@@ -1,0 +1,526 @@
+/* Tests what happens to a message whose delivery fails: the back-off, max-retries, the nacks that do not count as retries, and the messages that it blocks. */
+#include "tests/unit/broker/support/api_helpers.h"
+#include "tests/unit/broker/suites.h"
+
+#include "broker/api/api.h"
+#include "broker/internal.h"
+#include "broker/topic/topics.h"
+#include "rpc/transaction.h"
+
+#define WORKER 5
+
+static struct world w;
+
+static void
+setup(void)
+{
+    fixture_begin(&w);
+}
+
+static void
+teardown(void)
+{
+    fixture_end(&w);
+}
+
+static void
+commit(void)
+{
+    world_commit(&w);
+    world_drain(&w);
+    ck_assert_pstr_eq(world_check(&w), NULL);
+}
+
+static struct message *
+message(const struct uuid *id)
+{
+    return queue_message(world_queue(&w), id);
+}
+
+/* Sends a nack for an in-flight message. OUTCOME_RELEASE asks for the queue's back-off. */
+static void
+nack(const struct uuid *id, enum outcome outcome)
+{
+    struct request *r = world_request(RPC_SETTLE, WORKER);
+    ck_assert_int_eq(message(id)->state, MESSAGE_UNACKED);
+    r->settle = (struct settle_fields){.id = *id, .has_id = true, .outcome = outcome};
+    world_send(&w, r);
+    commit();
+}
+
+/* Asks for a retry, and checks that the message is delivered again after exactly secs. */
+static void
+retry_after(const struct uuid *id, uint64_t secs)
+{
+    nack(id, OUTCOME_RELEASE);
+    world_tick(&w, 1000 * secs - 1);
+    ck_assert_int_eq(message(id)->state, MESSAGE_WAITING);
+    world_tick(&w, 1);
+    commit();
+    ck_assert_int_eq(message(id)->state, MESSAGE_UNACKED);
+}
+
+static struct uuid
+deliver_one(void)
+{
+    struct uuid id = send_text(&w, "job", 0);
+    subscribe(&w, WORKER);
+    commit();
+    return id;
+}
+
+START_TEST(the_backoff_starts_at_one_second_and_doubles_up_to_its_maximum)
+{
+    set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 3);
+    struct uuid id = deliver_one();
+    retry_after(&id, 1);
+    retry_after(&id, 2);
+    retry_after(&id, 3);
+}
+END_TEST
+
+START_TEST(the_backoff_starts_at_retry_delay_secs)
+{
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, 5);
+    struct uuid id = deliver_one();
+    retry_after(&id, 5);
+    retry_after(&id, 10);
+}
+END_TEST
+
+START_TEST(requeue_and_unseen_are_not_retries)
+{
+    set_setting(&w, SETTING_MAX_RETRIES, 2);
+    struct uuid id = deliver_one();
+    for (int i = 0; i < 3; i++) {
+        nack(&id, OUTCOME_INTERRUPTED);
+        nack(&id, OUTCOME_UNSEEN);
+    }
+    ck_assert_uint_eq(message(&id)->deliveries, 4);
+    retry_after(&id, 1);
+}
+END_TEST
+
+START_TEST(max_retries_counts_across_a_failover)
+{
+    set_setting(&w, SETTING_MAX_RETRIES, 2);
+    struct uuid id = deliver_one();
+    nack(&id, OUTCOME_RELEASE);
+    world_fail_over(&w);
+    subscribe(&w, WORKER);
+    world_tick(&w, 2000);
+    commit();
+    nack(&id, OUTCOME_RELEASE);
+    ck_assert_int_eq(message(&id)->state, MESSAGE_DEAD);
+    ck_assert_int_eq(message(&id)->dead_reason, DEAD_ATTEMPTS);
+}
+END_TEST
+
+START_TEST(max_deliveries_replaces_max_retries)
+{
+    set_setting(&w, SETTING_MAX_RETRIES, 1);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 2);
+    struct uuid id = deliver_one();
+    retry_after(&id, 1);
+    nack(&id, OUTCOME_RELEASE);
+    ck_assert_int_eq(message(&id)->state, MESSAGE_DEAD);
+}
+END_TEST
+
+START_TEST(a_full_or_deleted_dead_letter_queue_does_not_enable_max_retries)
+{
+    struct record_settings_set set = {1, {{SETTING_MAX_MESSAGES, 1}}};
+    struct slice name = slice_from_text("dead");
+    uint64_t batch;
+    create_queue(&w, "dead");
+    const struct queue *dead = state_queue_by_name(w.state, name);
+    ck_assert_int_eq(broker_set_settings(w.b, name, &set, &batch), ST_OK);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, dead->number);
+    set_setting(&w, SETTING_MAX_RETRIES, 1);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 2);
+    set_setting(&w, SETTING_EXHAUST_ON, EXHAUST_ON_DELIVERY);
+    struct uuid id = deliver_one();
+    retry_after(&id, 1);
+    nack(&id, OUTCOME_RELEASE);
+    ck_assert_uint_eq(dead->counts.messages, 1);
+    if (_i == 1)
+        ck_assert_int_eq(broker_delete_queue(w.b, name, &batch), ST_OK);
+    id = send_text(&w, "job", 0);
+    commit();
+    retry_after(&id, 1);
+    retry_after(&id, 2);
+}
+END_TEST
+
+START_TEST(max_retries_does_not_apply_to_leases)
+{
+    set_setting(&w, SETTING_MAX_RETRIES, 1);
+    struct uuid id = send_text(&w, "job", 0);
+    for (int i = 0; i < 3; i++) {
+        struct api_receipt_handle handle = receive(&w);
+        ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handle, 0, 0), 0);
+    }
+    ck_assert_int_eq(message(&id)->state, MESSAGE_WAITING);
+}
+END_TEST
+
+static struct queue_live
+live_counts(void)
+{
+    struct queue_live live;
+    broker_queue_live(w.b, world_queue(&w), &live);
+    return live;
+}
+
+START_TEST(paged_out_messages_are_retrying_and_keep_their_counts)
+{
+    struct uuid ids[40];
+    fixture_end(&w);
+    world_init_paging(&w, &(struct broker_options){.seed = 1,
+                                                   .resident_bytes = 2048,
+                                                   .segment_bytes = 1024});
+    world_lead(&w);
+    create_queue(&w, "demo");
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, 600);
+    set_setting(&w, SETTING_MAX_RETRIES, 2);
+    subscribe(&w, WORKER);
+    for (int i = 0; i < 40; i++) {
+        ids[i] = send_text(&w, "job", 0);
+        nack(&ids[i], OUTCOME_RELEASE);
+        send_text(&w, "later", 3600);
+    }
+    for (int i = 0; i < 20; i++) {
+        world_tick(&w, 500);
+        commit();
+    }
+    ck_assert_uint_gt(world_queue(&w)->counts.paged, 60);
+    ck_assert_uint_eq(live_counts().retrying, 40);
+    ck_assert_uint_eq(live_counts().columns[STATS_DELAYED], 80);
+    world_tick(&w, 600000);
+    for (int i = 0; i < 40; i++) {
+        for (int step = 0; step < 10; step++) {
+            world_tick(&w, 100);
+            commit();
+        }
+        nack(&ids[i], OUTCOME_RELEASE);
+    }
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, 40);
+    ck_assert_uint_eq(live_counts().retrying, 0);
+}
+END_TEST
+
+/* Sends three messages with one ordered key, and receives them in one reply. */
+static void
+receive_batch(struct api_receipt_handle ret_handles[3])
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    struct api_request *request = demo_request(API_SEND, 1, 3);
+    for (int i = 0; i < 3; i++) {
+        request->send[i].publish.body = world_body("job", "k");
+        request->send[i].publish.fields.type = 1;
+        request->send[i].publish.fields.key_size = 1;
+    }
+    rpc_free(&execute(&w, request)->rpc);
+    request = execute(&w, demo_request(API_RECEIVE, 2, 3));
+    ck_assert_uint_eq(request->message_count, 3);
+    for (int i = 0; i < 3; i++)
+        ret_handles[i] = request->messages[i].handle;
+    rpc_free(&request->rpc);
+}
+
+/* Checks that only the first message has used up its attempt. */
+static void
+expect_first_dead(const struct api_receipt_handle handles[3])
+{
+    ck_assert_int_eq(message(&handles[0].id)->state, MESSAGE_DEAD);
+    for (int i = 1; i < 3; i++) {
+        ck_assert_int_eq(message(&handles[i].id)->state, MESSAGE_WAITING);
+        ck_assert_uint_eq(message(&handles[i].id)->deliveries, 0);
+    }
+}
+
+START_TEST(blocked_messages_keep_their_attempts_in_any_order_of_return)
+{
+    static const int orders[][3] = {{0, 1, 2}, {2, 1, 0}, {1, 0, 2}, {0, 2, 1}};
+    struct api_receipt_handle handles[3];
+    receive_batch(handles);
+    for (int i = 0; i < 3; i++) {
+        ck_assert_uint_eq(
+            settle_by_handle(&w, API_EXTEND, &handles[orders[_i][i]], 0, 0), 0);
+        world_fail_over(&w);
+    }
+    expect_first_dead(handles);
+}
+END_TEST
+
+START_TEST(a_blocked_message_uses_its_attempt_when_it_fails_itself)
+{
+    struct api_receipt_handle handles[3];
+    receive_batch(handles);
+    world_tick(&w, 3600000);
+    commit();
+    expect_first_dead(handles);
+    receive(&w);
+    world_tick(&w, 10000);
+    ck_assert_int_eq(message(&handles[1].id)->state, MESSAGE_DEAD);
+}
+END_TEST
+
+static void
+attach(uint16_t options)
+{
+    struct request *r = world_request(RPC_LOGIN, WORKER);
+    r->login->role = ROLE_SUBSCRIBER;
+    r->login->link =
+        (struct link_fields){4, "demo", .key = KEY_ANONYMOUS, .options = options};
+    world_send(&w, r);
+    r = world_request(RPC_CAPACITY, WORKER);
+    r->credit.limit = 1000;
+    world_send(&w, r);
+    commit();
+}
+
+static void
+crash(void)
+{
+    struct signal *signal = world_signal(RPC_CLOSED, WORKER);
+    signal->frames_sent = 1000;
+    broker_handle(w.b, &signal->rpc);
+    commit();
+}
+
+/* Gives the queue the delivery limit of a new subscription. */
+static void
+use_default_limit(void)
+{
+    uint64_t settings[SETTING_COUNT];
+    settings_defaults(TIER_STANDARD, 0, settings);
+    subscription_defaults(settings);
+    set_setting(&w, SETTING_MAX_DELIVERIES, settings[SETTING_MAX_DELIVERIES]);
+    set_setting(&w, SETTING_EXHAUST_ON, settings[SETTING_EXHAUST_ON]);
+}
+
+/* Fails every delivery of the messages for secs seconds. Returns the number of dead letters. */
+static uint64_t
+fail_for(const struct uuid *ids, int count, enum outcome outcome, int secs)
+{
+    for (; secs > 0; secs--) {
+        for (int i = 0; i < count; i++)
+            while (message(&ids[i])->state == MESSAGE_UNACKED)
+                nack(&ids[i], outcome);
+        world_tick(&w, 1000);
+        commit();
+    }
+    return world_queue(&w)->counts.dead;
+}
+
+START_TEST(max_retries_beats_only_a_default_max_deliveries)
+{
+    use_default_limit();
+    if (_i == 1)
+        set_setting(&w, SETTING_MAX_DELIVERIES, 5);
+    set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 1);
+    set_setting(&w, SETTING_MAX_RETRIES, 2);
+    commit();
+    world_fail_over(&w);
+    set_setting(&w, SETTING_MAX_RETRIES, 20);
+    struct uuid id = deliver_one();
+    ck_assert_uint_eq(fail_for(&id, 1, OUTCOME_RELEASE, 25), 1);
+    ck_assert_uint_eq(message(&id)->deliveries, _i == 1 ? 5 : 20);
+}
+END_TEST
+
+START_TEST(a_plain_link_backs_off_after_one_immediate_retry)
+{
+    struct uuid id = send_text(&w, "job", 0);
+    attach(LINK_STANDARD_OUTCOMES);
+    nack(&id, OUTCOME_FAILED);
+    for (uint64_t ms = 1000; ms <= 4000; ms *= 2) {
+        nack(&id, OUTCOME_FAILED);
+        world_tick(&w, ms - 1);
+        ck_assert_int_eq(message(&id)->state, MESSAGE_WAITING);
+        world_tick(&w, 1);
+    }
+}
+END_TEST
+
+START_TEST(a_short_outage_suspends_only_a_default_limit)
+{
+    struct uuid ids[4];
+    enum outcome outcome = _i % 2 == 0 ? OUTCOME_RELEASE : OUTCOME_FAILED;
+    use_default_limit();
+    if (_i >= 2)
+        set_setting(&w, _i == 2 ? SETTING_MAX_DELIVERIES : SETTING_MAX_RETRIES, 5);
+    for (int i = 0; i < 4; i++)
+        ids[i] = send_text(&w, "job", 0);
+    if (outcome == OUTCOME_FAILED)
+        attach(LINK_STANDARD_OUTCOMES);
+    else
+        subscribe(&w, WORKER);
+    ck_assert_uint_eq(fail_for(ids, 4, outcome, 300), _i >= 2 ? 4 : 0);
+    ck_assert_uint_eq(fail_for(ids, 4, outcome, 300), 4);
+}
+END_TEST
+
+START_TEST(a_restricted_link_isolates_only_beyond_the_limit)
+{
+    set_setting(&w, SETTING_MAX_DELIVERIES, 5);
+    send_many(&w, API_ENTRIES);
+    for (int i = 0; i < 5; i++) {
+        attach(0);
+        ck_assert_uint_eq(world_queue(&w)->counts.in_flight, API_ENTRIES);
+        crash();
+    }
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, 0);
+    attach(0);
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 1);
+    crash();
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, 1);
+    attach(0);
+    world_tick(&w, 2000);
+    commit();
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, API_ENTRIES - 1);
+}
+END_TEST
+
+START_TEST(a_plain_link_that_collects_a_batch_waits_only_briefly)
+{
+    send_many(&w, API_ENTRIES);
+    for (int i = 0; i < 2; i++) {
+        attach(LINK_STANDARD_OUTCOMES);
+        crash();
+    }
+    attach(LINK_STANDARD_OUTCOMES);
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 1);
+    world_tick(&w, 2000);
+    commit();
+    ck_assert_uint_eq(world_queue(&w)->counts.in_flight, API_ENTRIES);
+}
+END_TEST
+
+START_TEST(a_reinstated_lease_counts_as_one_delivery)
+{
+    struct uuid id = send_text(&w, "job", 0);
+    receive(&w);
+    world_tick(&w, 10000);
+    struct api_receipt_handle handle = receive(&w);
+    for (int i = 0; i < 4; i++) {
+        if (i % 2 == 0) {
+            struct api_request *release = demo_request(API_EXTEND, 1, 1);
+            release->handles[0] = handle;
+            api_release_leases(w.b, release);
+        }
+        world_tick(&w, 10000);
+        commit();
+        world_fail_over(&w);
+        ck_assert_uint_eq(
+            settle_by_handle(&w, API_EXTEND, &handle, 10, API_ACCEPTS_OVERDUE), 0);
+        ck_assert_uint_eq(message(&id)->deliveries, 2);
+    }
+}
+END_TEST
+
+/* Sends a transaction that acks the message and publishes to the queue "demo". */
+static void
+ack_and_publish(const struct uuid *id)
+{
+    struct transaction *t = transaction_new();
+    struct transaction_target target = {.name_size = 4, .name = "demo"};
+    struct publish_fields publish = {.fields = message_fields_default()};
+    struct publish_parts parts = {.body = slice_from_text("result")};
+    struct settle_fields ack = {.id = *id, .has_id = true, .outcome = OUTCOME_ACK};
+    ck_assert(publish_set_parts(&publish, &parts));
+    ck_assert_uint_eq(transaction_add_send(t, &target, &publish), 0);
+    ck_assert_uint_eq(transaction_add_settlement(t, 0, &ack), 0);
+    t->credential.key = KEY_ANONYMOUS;
+    world_send(&w, transaction_request_new(t, WORKER, slice_of(NULL, 0)));
+    commit();
+}
+
+/* Returns the number of seconds until `count` messages are in flight. */
+static unsigned
+collect(unsigned count)
+{
+    unsigned secs = 0;
+    for (; world_queue(&w)->counts.in_flight < count && secs < 1000; secs++) {
+        world_tick(&w, 1000);
+        commit();
+    }
+    return secs;
+}
+
+START_TEST(only_a_long_crash_loop_delays_a_transacted_consumer_for_long)
+{
+    struct uuid ids[5];
+    set_setting(&w, SETTING_MAX_DELIVERIES, _i == 0 ? 0 : 5);
+    for (int i = 0; i < 5; i++)
+        ids[i] = send_text(&w, "job", 0);
+    for (int crashes = 0; crashes <= 25; crashes++) {
+        if (crashes > 0)
+            crash();
+        attach(_i == 2 ? 0 : LINK_STANDARD_OUTCOMES);
+        unsigned secs = collect(5);
+        if (crashes < 20)
+            ck_assert_uint_le(secs, crashes < 10 ? 2 : 32);
+        else /* The wait must outgrow slow jobs, which look like a batch. */
+            ck_assert_uint_eq(secs, crashes < 25 ? 128 : 512);
+    }
+    struct transaction *t = transaction_new();
+    for (int i = 0; i < 5; i++) {
+        struct settle_fields ack = {
+            .id = ids[i], .has_id = true, .outcome = OUTCOME_ACK};
+        ck_assert_uint_eq(transaction_add_settlement(t, 0, &ack), 0);
+    }
+    t->credential.key = KEY_ANONYMOUS;
+    world_send(&w, transaction_request_new(t, WORKER, slice_of(NULL, 0)));
+    commit();
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
+}
+END_TEST
+
+START_TEST(a_full_target_uses_up_no_attempts)
+{
+    set_setting(&w, _i == 0 ? SETTING_MAX_RETRIES : SETTING_MAX_DELIVERIES, 2);
+    set_setting(&w, SETTING_MAX_MESSAGES, 1);
+    struct uuid id = send_text(&w, "job", 0);
+    attach(LINK_STANDARD_OUTCOMES);
+    for (int i = 0; i < 8; i++) {
+        ack_and_publish(&id);
+        retry_after(&id, i < 5 ? 1u << i : 30);
+    }
+    ck_assert_uint_eq(fail_for(&id, 1, OUTCOME_FAILED, 1), 1);
+    ck_assert_uint_eq(message(&id)->deliveries, 10);
+}
+END_TEST
+
+Suite *
+suite_retry(void)
+{
+    Suite *suite = suite_create("retry");
+    TCase *tc = tcase_create("retry");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_test(tc, the_backoff_starts_at_one_second_and_doubles_up_to_its_maximum);
+    tcase_add_test(tc, the_backoff_starts_at_retry_delay_secs);
+    tcase_add_test(tc, requeue_and_unseen_are_not_retries);
+    tcase_add_test(tc, max_retries_counts_across_a_failover);
+    tcase_add_test(tc, max_deliveries_replaces_max_retries);
+    tcase_add_loop_test(
+        tc, a_full_or_deleted_dead_letter_queue_does_not_enable_max_retries, 0, 2);
+    tcase_add_test(tc, max_retries_does_not_apply_to_leases);
+    tcase_add_test(tc, paged_out_messages_are_retrying_and_keep_their_counts);
+    tcase_add_loop_test(tc, blocked_messages_keep_their_attempts_in_any_order_of_return,
+                        0, 4);
+    tcase_add_test(tc, a_blocked_message_uses_its_attempt_when_it_fails_itself);
+    tcase_add_loop_test(tc, max_retries_beats_only_a_default_max_deliveries, 0, 2);
+    tcase_add_test(tc, a_plain_link_backs_off_after_one_immediate_retry);
+    tcase_add_loop_test(tc, a_short_outage_suspends_only_a_default_limit, 0, 4);
+    tcase_add_test(tc, a_restricted_link_isolates_only_beyond_the_limit);
+    tcase_add_test(tc, a_plain_link_that_collects_a_batch_waits_only_briefly);
+    tcase_add_test(tc, a_reinstated_lease_counts_as_one_delivery);
+    tcase_add_loop_test(tc, a_full_target_uses_up_no_attempts, 0, 2);
+    tcase_add_loop_test(
+        tc, only_a_long_crash_loop_delays_a_transacted_consumer_for_long, 0, 3);
+    suite_add_tcase(suite, tc);
+    return suite;
+}

@@ -1,0 +1,165 @@
+/* Tests the quota and the scheduling of expensive admin work (broker/tenant/admin_jobs.h). */
+#include "tests/unit/broker/support/api_helpers.h"
+#include "tests/unit/broker/suites.h"
+
+#include "broker/tenant/admin_jobs.h"
+#include "broker/admin/audit.h"
+#include "broker/internal.h"
+#include "broker/admin/task.h"
+
+#define MESSAGES    (2 * WINDOW_SLOTS + 1)
+#define FIRST_CONN  100
+#define WAIT_MAX_MS 20000
+
+static struct world w;
+static struct mail_list outgoing;
+static struct uuid ids[MESSAGES];
+
+static void
+advance_ms(int ms)
+{
+    for (; ms > 0; ms--) {
+        world_commit(&w);
+        world_tick(&w, 1);
+    }
+    world_commit(&w);
+}
+
+static struct rpc_msg *
+await_rpc(void)
+{
+    struct rpc_msg *rpc;
+    for (int ms = 0; (rpc = world_rpc(&w, &outgoing)) == NULL; ms++) {
+        ck_assert_int_lt(ms, WAIT_MAX_MS);
+        advance_ms(1);
+    }
+    return rpc;
+}
+
+/* Creates a queue whose messages are all paged out to one segment. */
+static void
+setup(void)
+{
+    world_init_paging(&w, &(struct broker_options){.seed = 1, .segment_bytes = 1024});
+    world_lead(&w);
+    create_queue(&w, "demo");
+    for (unsigned i = 0; i < MESSAGES; i++) {
+        struct api_request *request = demo_request(API_SEND, 1, 1);
+        request->send[0].publish.body = blob_copy(slice_from_text("body"));
+        request->send[0].publish.fields.type = 1;
+        broker_handle(w.b, &request->rpc);
+        ck_assert_ptr_eq(await_rpc(), request);
+        ids[i] = request->results[0].id;
+        rpc_free(&request->rpc);
+    }
+    struct queue *q = world_queue(&w);
+    struct record record = {.type = RECORD_PAGE_OUT, .queue = q->number};
+    record.page_out = (struct record_page_out){
+        .segment = 1,
+        .stream = backlog_stream_of(queue_message(q, &ids[0]), false),
+        .ids = slice_of(ids, sizeof ids),
+    };
+    batch_begin(w.b, false);
+    struct backlog_segment *g = backlog_page_out(w.state, q, &record.page_out);
+    batch_add(w.b, NULL, &record);
+    g->leader.append_batch = batch_open_number(w.b);
+}
+
+static void
+teardown(void)
+{
+    fixture_end(&w);
+}
+
+/* Logs in `count` administrators, each of which then requests a paged-out message. */
+static void
+search(unsigned count)
+{
+    for (unsigned i = 0; i < count; i++)
+        world_log_in(&w, world_login(&w, FIRST_CONN + i, ROLE_ADMIN), true);
+    world_commit(&w);
+    world_drain(&w);
+    for (unsigned i = 0; i < count; i++) {
+        struct request *r = world_request(RPC_ADMIN, FIRST_CONN + i);
+        r->admin->command = ADMIN_GETMSG;
+        r->admin->has_id = true;
+        r->admin->id = ids[i % MESSAGES];
+        world_send(&w, r);
+    }
+}
+
+/* The automatic quota applies in iteration 0. Without a quota, the limit of the queue applies. */
+START_TEST(the_number_of_waiting_admin_clients_is_limited)
+{
+    enum { CLIENTS = PARKED_PER_QUEUE + 5 };
+    const unsigned max = _i == 0 ? ADMIN_JOBS_SHARED * 9 / 10 : PARKED_PER_QUEUE;
+    const unsigned code = _i == 0 ? FAILURE_QUOTA_ADMIN_JOBS : FAILURE_BACKLOG_SEARCH;
+    struct tenant *t = world_queue(&w)->tenant;
+    quota_set(&t->quotas, QUOTA_ADMIN_JOBS, _i == 0 ? QUOTA_AUTO : QUOTA_UNLIMITED);
+    unsigned rejected = 0;
+    search(CLIENTS);
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        struct request *r = CONTAINER_OF(await_rpc(), struct request, rpc);
+        ck_assert(r->reply.code == 0 || r->reply.code == code);
+        rejected += r->reply.code != 0;
+        rpc_free(&r->rpc);
+    }
+    ck_assert_uint_eq(rejected, CLIENTS - max);
+    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 0);
+    ck_assert_uint_eq(w.b->admin_jobs, 0);
+}
+END_TEST
+
+START_TEST(a_tenants_searches_leave_scan_windows_for_the_operator)
+{
+    enum { CLIENTS = 2 * WINDOW_SLOTS };
+    struct message *m;
+    search(CLIENTS);
+    ck_assert_uint_eq(w.b->scans.window_count, WINDOW_SLOTS / 2);
+    broker_set_actor(w.b, &(struct actor){.kind = ACTOR_USER});
+    ck_assert_int_eq(scan_find(w.b, world_queue(&w), &ids[CLIENTS], FIND_LIVE, &m),
+                     ST_AGAIN);
+    ck_assert_uint_eq(w.b->scans.window_count, WINDOW_SLOTS / 2 + 1);
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        struct request *r = CONTAINER_OF(await_rpc(), struct request, rpc);
+        ck_assert_uint_eq(r->reply.code, 0);
+        rpc_free(&r->rpc);
+    }
+}
+END_TEST
+
+START_TEST(a_running_task_is_an_admin_job)
+{
+    const struct credential password = {KEY_NONE, 1};
+    const struct task_spec redrive = {
+        .kind = TASK_REDRIVE, .credential = password, .rate = 1};
+    struct task_spec move = {.kind = TASK_MOVE, .credential = password, .rate = 1};
+    struct tenant *t = world_queue(&w)->tenant;
+    quota_set(&t->quotas, QUOTA_ADMIN_JOBS, 1);
+    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &redrive), 0);
+    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &move),
+                      FAILURE_QUOTA_ADMIN_JOBS);
+    move.credential = (struct credential){0}; /* The operator. */
+    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &move), 0);
+    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 1);
+    world_commit(&w);
+    world_fail_over(&w);
+    t = world_queue(&w)->tenant; /* The new leader has its own state. */
+    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 1);
+    advance_ms(1100);
+    ck_assert_uint_eq(t->usage[QUOTA_ADMIN_JOBS], 0);
+}
+END_TEST
+
+Suite *
+suite_admin_jobs(void)
+{
+    Suite *suite = suite_create("admin_jobs");
+    TCase *tc = tcase_create("admin_jobs");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_loop_test(tc, the_number_of_waiting_admin_clients_is_limited, 0, 2);
+    tcase_add_test(tc, a_tenants_searches_leave_scan_windows_for_the_operator);
+    tcase_add_test(tc, a_running_task_is_an_admin_job);
+    suite_add_tcase(suite, tc);
+    return suite;
+}

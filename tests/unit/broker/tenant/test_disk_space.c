@@ -1,0 +1,183 @@
+/* Tests how the broker divides the disk among topics and queues. The topic "news" is quiet, and
+ * its subscription "demo" is paused. */
+#include "broker/tenant/disk_space.h"
+#include "broker/internal.h"
+#include "rpc/error.h"
+#include "tests/unit/broker/support/news.h"
+#include "tests/unit/broker/suites.h"
+
+#include <stdio.h>
+
+#define BODY_BYTES   10000
+#define SPACE_BYTES  2000000 /* The space above the margin. */
+#define MARGIN_BYTES 1000000
+
+static struct news n;
+
+static void
+set_space(int64_t above_margin_bytes)
+{
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        broker_set_free_space(
+            n.w.b, kind,
+            (struct disk_space){MARGIN_BYTES + above_margin_bytes, MARGIN_BYTES});
+    world_tick(&n.w, 1);
+    world_commit(&n.w);
+}
+
+static void
+set_paused(const char *name, bool is_paused)
+{
+    broker_set_paused(n.w.b, news_subscription(&n, name), is_paused);
+}
+
+static void
+setup(void)
+{
+    news_begin(&n);
+    set_paused("demo", true);
+    news_publish_many(&n, 4);
+    set_space(SPACE_BYTES);
+}
+
+static void
+teardown(void)
+{
+    fixture_end(&n.w);
+}
+
+/* Creates a topic with segments of about a megabyte. If is_paused is set, the topic gets a
+ * paused subscription. */
+static void
+create_topic(const char *name, bool is_paused)
+{
+    char subscription[32];
+    struct subscription_spec spec = {.topic = slice_from_text(name)};
+    world_spec(&spec.queue, name);
+    spec.queue.settings[SETTING_ARCHIVE_MAX_BYTES] = 4 * SPACE_BYTES;
+    ck_assert_uint_eq(broker_create_topic(n.w.b, &spec.queue), 0);
+    if (!is_paused)
+        return;
+    (void)snprintf(subscription, sizeof subscription, "%s-paused", name);
+    world_spec(&spec.queue, subscription);
+    ck_assert_uint_eq(broker_create_subscription(n.w.b, &spec), 0);
+    set_paused(subscription, true);
+}
+
+static unsigned
+publish(const char *name)
+{
+    unsigned code = news_publish_to(&n, name, "", "", BODY_BYTES);
+    world_tick(&n.w, 1);
+    world_commit(&n.w);
+    world_drain(&n.w);
+    return code;
+}
+
+static uint64_t
+archive_bytes(const char *name)
+{
+    return topic_archive_bytes(news_queue(&n, name)->topic);
+}
+
+/* Checks that the quiet topic accepts a message and has lost none. */
+static void
+assert_quiet_topic_works(void)
+{
+    const struct topic *t = news_queue(&n, "news")->topic;
+    ck_assert_uint_eq(news_publish(&n, "", "", 100), 0);
+    world_tick(&n.w, 1);
+    ck_assert_uint_eq(topic_seek(t, 0).sequence, 1);
+    ck_assert_uint_eq(t->end.sequence, 6);
+}
+
+static const struct {
+    int topics;
+    bool is_paused;
+} FLOODS[] = {{1, false}, {1, true}, {10, false}, {10, true}};
+
+/* The broker receives no report during the flood. */
+START_TEST(a_flood_is_trimmed_or_rejected_before_the_disk_is_full)
+{
+    char names[10][16];
+    unsigned rejected = 0;
+    uint64_t total_bytes = 0;
+    for (int i = 0; i < FLOODS[_i].topics; i++) {
+        (void)snprintf(names[i], sizeof names[i], "flood%d", i);
+        create_topic(names[i], FLOODS[_i].is_paused);
+    }
+    for (int i = 0; i < 2 * SPACE_BYTES / BODY_BYTES; i++)
+        rejected += publish(names[i % FLOODS[_i].topics]) == FAILURE_NO_DISK_SPACE;
+    for (int i = 0; i < FLOODS[_i].topics; i++)
+        total_bytes += archive_bytes(names[i]);
+    ck_assert_uint_lt(total_bytes, SPACE_BYTES);
+    ck_assert_uint_gt(total_bytes,
+                      FLOODS[_i].is_paused ? SPACE_BYTES / 10 * 9 : SPACE_BYTES / 3);
+    ck_assert_int_eq(rejected > 0, FLOODS[_i].is_paused);
+    ck_assert_int_eq(broker_trimmed_bytes(n.w.b) == 0, FLOODS[_i].is_paused);
+    assert_quiet_topic_works();
+}
+END_TEST
+
+START_TEST(a_flooding_queue_is_rejected_and_displaces_only_a_large_archive)
+{
+    create_queue(&n.w, "flood");
+    create_topic("large", false);
+    while (archive_bytes("large") < SPACE_BYTES / 4 * 3)
+        ck_assert_uint_eq(publish("large"), 0);
+    unsigned code = 0;
+    for (int i = 0; code == 0 && i < SPACE_BYTES / BODY_BYTES; i++) {
+        code = publish("flood");
+        n.w.b->disk.is_trim_due = true; /* The replica's reports do this. */
+    }
+    ck_assert_uint_eq(code, FAILURE_NO_DISK_SPACE);
+    ck_assert_uint_gt(news_queue(&n, "flood")->counts.memory_bytes, SPACE_BYTES / 2);
+    ck_assert_uint_lt(archive_bytes("large"), SPACE_BYTES / 2);
+    assert_quiet_topic_works();
+}
+END_TEST
+
+START_TEST(a_small_topic_keeps_working_while_the_log_uses_the_margin)
+{
+    set_paused("demo", false);
+    ck_assert_str_eq(news_consume(&n), "1 2 3 4");
+    set_space(-MARGIN_BYTES / 2);
+    assert_quiet_topic_works();
+}
+END_TEST
+
+START_TEST(segments_are_trimmed_only_after_their_subscriptions_have_received_them)
+{
+    set_space(-MARGIN_BYTES);
+    ck_assert_uint_eq(news_publish(&n, "", "", 100), FAILURE_NO_DISK_SPACE);
+    ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
+    set_paused("demo", false);
+    broker_set_disk_space(n.w.b, false);
+    ck_assert_str_eq(news_consume(&n), "1 2 3 4");
+    broker_set_disk_space(n.w.b, true);
+    ck_assert_uint_eq(news_start(&n, (struct task_spec){.kind = TASK_REPLAY,
+                                                        .from_ms = WORLD_WALL_MS}),
+                      0);
+    set_space(-MARGIN_BYTES);
+    ck_assert_str_eq(news_consume(&n), "r1 r2 r3 r4");
+    set_space(-MARGIN_BYTES);
+    ck_assert_uint_eq(archive_bytes("news"), 0);
+    ck_assert_uint_eq(news_publish(&n, "", "", 100), 0);
+}
+END_TEST
+
+Suite *
+suite_disk_space(void)
+{
+    Suite *suite = suite_create("disk_space");
+    TCase *tc = tcase_create("disk_space");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_loop_test(tc, a_flood_is_trimmed_or_rejected_before_the_disk_is_full, 0,
+                        sizeof FLOODS / sizeof FLOODS[0]);
+    tcase_add_test(tc, a_flooding_queue_is_rejected_and_displaces_only_a_large_archive);
+    tcase_add_test(tc, a_small_topic_keeps_working_while_the_log_uses_the_margin);
+    tcase_add_test(
+        tc, segments_are_trimmed_only_after_their_subscriptions_have_received_them);
+    suite_add_tcase(suite, tc);
+    return suite;
+}
