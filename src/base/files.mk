@@ -4,37 +4,37 @@ src_base_libbase_a_SOURCES = \
 	src/base/assert_hook.c src/base/assert_hook.h \
 	src/base/blob.c src/base/blob.h \
 	src/base/bytes.c src/base/bytes.h \
-	src/base/text/calendar.c src/base/text/calendar.h \
 	src/base/cert.c src/base/cert.h \
 	src/base/crc32c.c src/base/crc32c.h \
 	src/base/exit_code.h \
 	src/base/file.c src/base/file.h \
-	src/base/container/heap.c src/base/container/heap.h \
-	src/base/json/json.c src/base/json/json_lexer.h src/base/json/json_number.c src/base/json/json_write.c \
-	src/base/json/json_walk.c src/base/json/json_walk.h \
-	src/base/json/json.h \
-	src/base/limits.h \
-	src/base/container/list.h \
 	src/base/histogram.c src/base/histogram.h \
+	src/base/limits.h \
 	src/base/log.c src/base/log.h \
 	src/base/log_fields.c src/base/log_fields.h \
 	src/base/log_limit.c src/base/log_limit.h \
-	src/base/container/mailbox.c src/base/container/mailbox.h \
-	src/base/container/map.c src/base/container/map.h \
-	src/base/text/mask.c src/base/text/mask.h \
 	src/base/mem.c src/base/mem.h src/base/mem_retention.h \
 	src/base/minmax.h \
-	src/base/text/nearest.c src/base/text/nearest.h \
 	src/base/now.c src/base/now.h \
-	src/base/text/plural.h \
-	src/base/text/printable.c src/base/text/printable.h \
 	src/base/reserved_name.h \
 	src/base/status.c src/base/status.h \
-	src/base/text/text.c src/base/text/text.h \
 	src/base/tls_pace.c src/base/tls_pace.h \
-	src/base/container/tree.c src/base/container/tree.h \
 	src/base/uuid.c src/base/uuid.h \
-	src/base/version.c src/base/version.h
+	src/base/version.c src/base/version.h \
+	src/base/container/heap.c src/base/container/heap.h \
+	src/base/container/list.h \
+	src/base/container/mailbox.c src/base/container/mailbox.h \
+	src/base/container/map.c src/base/container/map.h \
+	src/base/container/tree.c src/base/container/tree.h \
+	src/base/json/json.c src/base/json/json_lexer.h src/base/json/json_number.c src/base/json/json_write.c \
+	src/base/json/json.h \
+	src/base/json/json_walk.c src/base/json/json_walk.h \
+	src/base/text/calendar.c src/base/text/calendar.h \
+	src/base/text/mask.c src/base/text/mask.h \
+	src/base/text/nearest.c src/base/text/nearest.h \
+	src/base/text/plural.h \
+	src/base/text/printable.c src/base/text/printable.h \
+	src/base/text/text.c src/base/text/text.h
 
 # built.h is checked on every run of make but rewritten only if the version has changed. A change recompiles one file
 # and relinks the programs.

@@ -29,7 +29,7 @@
 #include "broker/publish/producer.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/publish_rate.h"
-#include "broker/backlog/recovery.h"
+#include "broker/backlog/segment_recovery.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/settle.h"
 #include "broker/admin/stats.h"

@@ -1,11 +1,36 @@
 # Leader-only state and decisions.
 noinst_LIBRARIES += src/broker/libbroker.a
 src_broker_libbroker_a_SOURCES = \
-	src/broker/tenant/access.c src/broker/tenant/access.h \
-	src/broker/delivery/ack_timeout.c src/broker/delivery/ack_timeout.h \
+	src/broker/batch.c src/broker/batch.h \
+	src/broker/broker.c src/broker/broker.h \
+	src/broker/check.c \
+	src/broker/clock.c src/broker/clock.h \
+	src/broker/gateways.h \
+	src/broker/internal.h \
+	src/broker/leader_queue.c src/broker/leader_queue.h \
+	src/broker/leader_transfer.c \
+	src/broker/memory.c src/broker/memory.h \
+	src/broker/outbox.c src/broker/outbox.h \
+	src/broker/reads.c src/broker/reads.h \
+	src/broker/reply_log.c src/broker/reply_log.h \
+	src/broker/segments.h \
+	src/broker/timer.c src/broker/timer.h \
+	src/broker/work.c src/broker/work.h \
 	src/broker/admin/admin.c src/broker/admin/admin.h \
-	src/broker/tenant/admin_jobs.c src/broker/tenant/admin_jobs.h \
 	src/broker/admin/admin_read.c src/broker/admin/admin_read.h \
+	src/broker/admin/audit.c src/broker/admin/audit.h \
+	src/broker/admin/bulk.c \
+	src/broker/admin/events.c src/broker/admin/events.h \
+	src/broker/admin/fence.c src/broker/admin/fence.h \
+	src/broker/admin/import.c src/broker/admin/import.h \
+	src/broker/admin/import_position.c src/broker/admin/import_position.h \
+	src/broker/admin/message_history.c src/broker/admin/message_history.h \
+	src/broker/admin/metadata.c src/broker/admin/metadata.h \
+	src/broker/admin/operate.c src/broker/admin/operate.h \
+	src/broker/admin/stats.c src/broker/admin/stats.h \
+	src/broker/admin/stats_query.c src/broker/admin/stats_query.h \
+	src/broker/admin/task.c src/broker/admin/task.h \
+	src/broker/api/access_policy.c src/broker/api/access_policy.h \
 	src/broker/api/api.c src/broker/api/api.h \
 	src/broker/api/api_move.c \
 	src/broker/api/api_purge.c \
@@ -15,91 +40,67 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/api/api_settle.c \
 	src/broker/api/api_subscription.c \
 	src/broker/api/api_topic.c \
-	src/broker/topic/archive.h \
-	src/broker/api/attempts.c src/broker/api/attempts.h \
-	src/broker/admin/audit.c src/broker/admin/audit.h \
-	src/broker/tenant/authz.c src/broker/tenant/authz.h \
-	src/broker/topic/backfill.c src/broker/topic/backfill.h \
-	src/broker/backlog/backlog_reader.c src/broker/backlog/backlog_reader.h \
+	src/broker/api/poller.c src/broker/api/poller.h \
+	src/broker/api/receive_attempts.c src/broker/api/receive_attempts.h \
 	src/broker/backlog/backlog_expiry.c src/broker/backlog/backlog_expiry.h \
-	src/broker/batch.c src/broker/batch.h \
-	src/broker/broker.c src/broker/broker.h \
-	src/broker/delivery/browser.c src/broker/delivery/browser.h \
-	src/broker/admin/bulk.c \
-	src/broker/tenant/change_rate.c src/broker/tenant/change_rate.h \
-	src/broker/check.c \
-	src/broker/client/client.c src/broker/client/client.h \
-	src/broker/client/client_batch.c src/broker/client/client_batch.h \
-	src/broker/tenant/client_share.c src/broker/tenant/client_share.h \
-	src/broker/clock.c src/broker/clock.h \
+	src/broker/backlog/backlog_reader.c src/broker/backlog/backlog_reader.h \
 	src/broker/backlog/compaction.c \
-	src/broker/client/connection.c src/broker/client/connection.h \
-	src/broker/delivery/consumer_policy.c src/broker/delivery/consumer_policy.h \
-	src/broker/publish/content_dedup.c src/broker/publish/content_dedup.h \
-	src/broker/publish/copy.c src/broker/publish/copy.h \
-	src/broker/delivery/dead_letters.c src/broker/delivery/dead_letters.h \
-	src/broker/delivery/delay.c src/broker/delivery/delay.h \
-	src/broker/tenant/disk_space.c src/broker/tenant/disk_space.h \
-	src/broker/delivery/dispatch.c src/broker/delivery/dispatch.h \
-	src/broker/admin/events.c src/broker/admin/events.h \
-	src/broker/delivery/expiry.c src/broker/delivery/expiry.h \
-	src/broker/delivery/failures.c src/broker/delivery/failures.h \
-	src/broker/topic/fanout.c src/broker/topic/fanout.h \
-	src/broker/admin/fence.c src/broker/admin/fence.h \
-	src/broker/tenant/filter_pace.h \
-	src/broker/gateways.h \
-	src/broker/internal.h \
-	src/broker/leader_queue.c src/broker/leader_queue.h \
-	src/broker/tenant/grants.c src/broker/tenant/grants.h \
-	src/broker/admin/import.c src/broker/admin/import.h \
-	src/broker/admin/import_position.c src/broker/admin/import_position.h \
-	src/broker/delivery/isolation.c src/broker/delivery/isolation.h \
-	src/broker/delivery/lease.c src/broker/delivery/lease.h \
-	src/broker/client/link.c src/broker/client/link.h \
-	src/broker/client/login.c src/broker/client/login.h \
-	src/broker/memory.c src/broker/memory.h \
-	src/broker/admin/message_history.c src/broker/admin/message_history.h \
-	src/broker/admin/metadata.c src/broker/admin/metadata.h \
-	src/broker/admin/operate.c src/broker/admin/operate.h \
-	src/broker/outbox.c src/broker/outbox.h \
-	src/broker/publish/producer.c src/broker/publish/producer.h \
-	src/broker/topic/overflow.c src/broker/topic/overflow.h \
 	src/broker/backlog/page_in.c \
 	src/broker/backlog/page_out.c \
 	src/broker/backlog/page_records.c src/broker/backlog/page_records.h \
 	src/broker/backlog/page_selection.c \
 	src/broker/backlog/pager.c src/broker/backlog/pager.h \
-	src/broker/backlog/paging.h \
-	src/broker/api/policy.c src/broker/api/policy.h \
-	src/broker/api/poller.c src/broker/api/poller.h \
+	src/broker/backlog/pager_status.h \
 	src/broker/backlog/parked.c src/broker/backlog/parked.h \
-	src/broker/publish/publish.c src/broker/publish/publish.h \
-	src/broker/tenant/publish_rate.c src/broker/tenant/publish_rate.h \
-	src/broker/tenant/quota.c src/broker/tenant/quota.h \
-	src/broker/reads.c src/broker/reads.h \
-	src/broker/client/reattach.c \
-	src/broker/backlog/recovery.c src/broker/backlog/recovery.h \
-	src/broker/publish/rejections.c src/broker/publish/rejections.h \
-	src/broker/reply_log.c src/broker/reply_log.h \
 	src/broker/backlog/resident_walk.h \
-	src/broker/delivery/retry.c src/broker/delivery/retry.h \
-	src/broker/topic/rewind.c src/broker/topic/rewind.h \
 	src/broker/backlog/scan.c src/broker/backlog/scan.h \
 	src/broker/backlog/scan_window.c src/broker/backlog/scan_window.h \
-	src/broker/segments.h \
+	src/broker/backlog/segment_recovery.c src/broker/backlog/segment_recovery.h \
+	src/broker/client/client.c src/broker/client/client.h \
+	src/broker/client/client_batch.c src/broker/client/client_batch.h \
+	src/broker/client/connection.c src/broker/client/connection.h \
+	src/broker/client/jms_subscriber.c src/broker/client/jms_subscriber.h \
+	src/broker/client/link.c src/broker/client/link.h \
+	src/broker/client/login.c src/broker/client/login.h \
+	src/broker/client/reattach.c \
+	src/broker/client/temporary.c src/broker/client/temporary.h \
+	src/broker/delivery/ack_timeout.c src/broker/delivery/ack_timeout.h \
+	src/broker/delivery/browser.c src/broker/delivery/browser.h \
+	src/broker/delivery/consumer_policy.c src/broker/delivery/consumer_policy.h \
+	src/broker/delivery/dead_letters.c src/broker/delivery/dead_letters.h \
+	src/broker/delivery/delay.c src/broker/delivery/delay.h \
+	src/broker/delivery/dispatch.c src/broker/delivery/dispatch.h \
+	src/broker/delivery/expiry.c src/broker/delivery/expiry.h \
+	src/broker/delivery/failures.c src/broker/delivery/failures.h \
+	src/broker/delivery/isolation.c src/broker/delivery/isolation.h \
+	src/broker/delivery/lease.c src/broker/delivery/lease.h \
+	src/broker/delivery/requeue.c src/broker/delivery/requeue.h \
+	src/broker/delivery/retry.c src/broker/delivery/retry.h \
 	src/broker/delivery/selective.c src/broker/delivery/selective.h \
 	src/broker/delivery/selective_internal.h src/broker/delivery/selective_rules.c \
 	src/broker/delivery/session.c src/broker/delivery/session.h \
 	src/broker/delivery/settle.c src/broker/delivery/settle.h \
-	src/broker/admin/stats.c src/broker/admin/stats.h \
-	src/broker/admin/stats_query.c src/broker/admin/stats_query.h \
-	src/broker/tenant/storage_quota.c src/broker/tenant/storage_quota.h \
-	src/broker/client/subscriber.c src/broker/client/subscriber.h \
-	src/broker/topic/subscription_budget.c src/broker/topic/subscription_budget.h \
-	src/broker/admin/task.c src/broker/admin/task.h \
-	src/broker/client/temporary.c src/broker/client/temporary.h \
-	src/broker/timer.c src/broker/timer.h \
-	src/broker/topic/topics.c src/broker/topic/topics.h \
+	src/broker/publish/content_dedup.c src/broker/publish/content_dedup.h \
+	src/broker/publish/copy.c src/broker/publish/copy.h \
+	src/broker/publish/producer.c src/broker/publish/producer.h \
+	src/broker/publish/publish.c src/broker/publish/publish.h \
+	src/broker/publish/rejections.c src/broker/publish/rejections.h \
 	src/broker/publish/transaction.c src/broker/publish/transaction.h \
-	src/broker/transfer.c \
-	src/broker/work.c src/broker/work.h
+	src/broker/tenant/access.c src/broker/tenant/access.h \
+	src/broker/tenant/admin_jobs.c src/broker/tenant/admin_jobs.h \
+	src/broker/tenant/authz.c src/broker/tenant/authz.h \
+	src/broker/tenant/change_rate.c src/broker/tenant/change_rate.h \
+	src/broker/tenant/client_share.c src/broker/tenant/client_share.h \
+	src/broker/tenant/disk_space.c src/broker/tenant/disk_space.h \
+	src/broker/tenant/filter_pace.h \
+	src/broker/tenant/grants.c src/broker/tenant/grants.h \
+	src/broker/tenant/publish_rate.c src/broker/tenant/publish_rate.h \
+	src/broker/tenant/quota.c src/broker/tenant/quota.h \
+	src/broker/tenant/storage_quota.c src/broker/tenant/storage_quota.h \
+	src/broker/topic/archive.h \
+	src/broker/topic/backfill.c src/broker/topic/backfill.h \
+	src/broker/topic/fanout.c src/broker/topic/fanout.h \
+	src/broker/topic/overflow.c src/broker/topic/overflow.h \
+	src/broker/topic/rewind.c src/broker/topic/rewind.h \
+	src/broker/topic/subscription_budget.c src/broker/topic/subscription_budget.h \
+	src/broker/topic/topics.c src/broker/topic/topics.h

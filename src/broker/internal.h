@@ -89,7 +89,7 @@ struct leader_queue {
     struct list idle_producers;
     struct list pollers; /* The SQS and SMQ consumers, by number (broker/api/poller.h). */
     struct list polls;   /* Long polls, in order of arrival. */
-    /* The receive requests that can be repeated (broker/api/attempts.h), or NULL. */
+    /* The receive requests that can be repeated (broker/api/receive_attempts.h), or NULL. */
     struct attempts *attempts;
     /* Long polls whose gateway is paused, in order of arrival. */
     struct list paused_polls;

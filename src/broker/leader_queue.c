@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "broker/delivery/ack_timeout.h"
 #include "broker/api/api.h"
-#include "broker/api/attempts.h"
+#include "broker/api/receive_attempts.h"
 #include "broker/admin/audit.h"
 #include "broker/backlog/backlog_expiry.h"
 #include "broker/delivery/delay.h"

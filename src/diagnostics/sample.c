@@ -4,7 +4,7 @@
 
 #include "broker/delivery/dead_letters.h"
 #include "broker/memory.h"
-#include "broker/backlog/paging.h"
+#include "broker/backlog/pager_status.h"
 #include "diagnostics/subscriptions.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/dedup.h"

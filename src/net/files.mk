@@ -4,6 +4,21 @@ src_net_libnet_a_SOURCES = \
 	src/net/admission.c src/net/admission.h \
 	src/net/auth_log.c src/net/auth_log.h \
 	src/net/budget.c src/net/budget.h \
+	src/net/control.h \
+	src/net/deliver.c src/net/deliver.h \
+	src/net/drain.c src/net/drain.h \
+	src/net/listen.c src/net/listen.h \
+	src/net/net.c src/net/net.h \
+	src/net/preauth.c src/net/preauth.h \
+	src/net/queue_cache.c src/net/queue_cache.h \
+	src/net/route.c src/net/route.h \
+	src/net/slots.c src/net/slots.h \
+	src/net/socket.c src/net/socket.h \
+	src/net/thread.c src/net/thread.h \
+	src/net/tickets.c src/net/tickets.h \
+	src/net/timers.c src/net/timers.h \
+	src/net/tls.c src/net/tls.h \
+	src/net/worker.c src/net/worker.h \
 	src/net/conn/conn.c src/net/conn/conn.h \
 	src/net/conn/conn_copy.c \
 	src/net/conn/conn_handshake.c \
@@ -18,19 +33,4 @@ src_net_libnet_a_SOURCES = \
 	src/net/conn/conn_steps.h \
 	src/net/conn/conn_tenant.c \
 	src/net/conn/conn_throttle.c \
-	src/net/conn/conn_write.c \
-	src/net/control.h \
-	src/net/deliver.c src/net/deliver.h \
-	src/net/drain.c src/net/drain.h \
-	src/net/listen.c src/net/listen.h \
-	src/net/net.c src/net/net.h \
-	src/net/preauth.c src/net/preauth.h \
-	src/net/queue_cache.c src/net/queue_cache.h \
-	src/net/route.c src/net/route.h \
-	src/net/slots.c src/net/slots.h \
-	src/net/socket.c src/net/socket.h \
-	src/net/thread.c src/net/thread.h \
-	src/net/timers.c src/net/timers.h \
-	src/net/tickets.c src/net/tickets.h \
-	src/net/tls.c src/net/tls.h \
-	src/net/worker.c src/net/worker.h
+	src/net/conn/conn_write.c

@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 #include "broker/memory.h"
-#include "broker/backlog/paging.h"
+#include "broker/backlog/pager_status.h"
 #include "broker/admin/stats.h"
 #include "broker/work.h"
 #include "node/bootstrap.h"

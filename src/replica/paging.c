@@ -1,7 +1,7 @@
 /* Implements the parts of the backlog store that run on the core thread. */
 #include "replica/paging.h"
 
-#include "broker/backlog/paging.h"
+#include "broker/backlog/pager_status.h"
 #include "queue/backlog/backlog.h"
 #include "replica/internal.h"
 #include "store/listing.h"

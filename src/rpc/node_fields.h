@@ -15,7 +15,7 @@ enum node_request {
     /* Creates a temporary queue or topic (broker/client/temporary.h). link_fields.name is the prefix of
      * its stored name. */
     NODE_TEMPORARY,
-    /* Subscribes to a topic (broker/client/subscriber.h). link_fields.name is the name of the
+    /* Subscribes to a topic (broker/client/jms_subscriber.h). link_fields.name is the name of the
      * subscriber's queue. If it is exactly SUBSCRIBER_PREFIX, the broker generates a name. */
     NODE_SUBSCRIBE,
     /* Attaches to the existing durable subscriber whose queue is link_fields.name. */

@@ -8,7 +8,7 @@
 // first measurement has consumers. The second has none, so the queues grow.
 import assert from "node:assert/strict";
 import { cpus } from "node:os";
-import { Cluster, sleep, until } from "../e2e/lib/lib.mjs";
+import { Cluster, sleep, until } from "../e2e/lib/harness.mjs";
 import { connectAmqp, connectAmqpSite } from "./amqp.mjs";
 import { Work } from "./clients.mjs";
 

@@ -6,7 +6,7 @@
 // temporary directory.
 import { parseArgs } from "node:util";
 import { TopicLoad, needDiskSpace } from "../drills/lib/topic_load.mjs";
-import { Cluster } from "../e2e/lib/lib.mjs";
+import { Cluster } from "../e2e/lib/harness.mjs";
 import { processorUs, residentKiB, watchGrowth } from "../e2e/lib/usage.mjs";
 
 const { values: options } = parseArgs({ options: { short: { type: "boolean" }, only: { type: "string" }, rounds: { type: "string" }, size: { type: "string" } } });

@@ -21,7 +21,7 @@ import { execFile, spawn, spawnSync } from "node:child_process";
 import { readFileSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { Client, Cluster, program, root, sleep, until } from "../e2e/lib/lib.mjs";
+import { Client, Cluster, program, root, sleep, until } from "../e2e/lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../e2e/lib/sqs_smq.mjs";
 
 const text = (fallback) => ({ type: "string", ...(fallback && { default: fallback }) });

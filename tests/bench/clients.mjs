@@ -11,7 +11,7 @@
 //     close()
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
-import { Client } from "../e2e/lib/lib.mjs";
+import { Client } from "../e2e/lib/harness.mjs";
 import { HttpConnection, elements, smqRequest, sqsRequest } from "../e2e/lib/sqs_smq.mjs";
 import { WINDOW, connectAmqpSite } from "./amqp.mjs";
 

@@ -10,7 +10,7 @@
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Cluster, program, root, sleep, until } from "../e2e/lib/lib.mjs";
+import { Cluster, program, root, sleep, until } from "../e2e/lib/harness.mjs";
 
 const DEPTHS = [1000, Number(process.argv[2] ?? 999000)];
 const ROUNDS = 100;

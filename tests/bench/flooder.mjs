@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { constants, setPriority } from "node:os";
-import { Client } from "../e2e/lib/lib.mjs";
+import { Client } from "../e2e/lib/harness.mjs";
 import { frame } from "../e2e/lib/raw.mjs";
 import { HttpConnection } from "../e2e/lib/sqs_smq.mjs";
 import { connectAmqpSite } from "./amqp.mjs";

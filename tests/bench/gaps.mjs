@@ -8,7 +8,7 @@
 // round. Prints p50, p99 and the maximum. It fails only if a confirmed message is lost. HOLDFAST_BIN selects another
 // build directory.
 import { execFile } from "node:child_process";
-import { Cluster, program, sleep, until } from "../e2e/lib/lib.mjs";
+import { Cluster, program, sleep, until } from "../e2e/lib/harness.mjs";
 import { Load } from "../drills/lib/support/load.mjs";
 
 const rounds = Number(process.argv[2] ?? 50);

@@ -9,7 +9,7 @@
 import { execFile } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Cluster, program, root, sleep, until } from "../e2e/lib/lib.mjs";
+import { Cluster, program, root, sleep, until } from "../e2e/lib/harness.mjs";
 
 const argument = (name) => (process.argv.includes(name) ? process.argv[process.argv.indexOf(name) + 1] : undefined);
 const isShort = process.argv.includes("--short");

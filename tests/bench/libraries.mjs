@@ -22,7 +22,7 @@ import { createRequire } from "node:module";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { parseArgs, promisify } from "node:util";
-import { Cluster, root, until } from "../e2e/lib/lib.mjs";
+import { Cluster, root, until } from "../e2e/lib/harness.mjs";
 
 const WARM_UP_SECS = 1;
 const installed = (path) => join(root, "build/bench/libraries", path);

@@ -11,7 +11,7 @@ import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { Lan } from "../drills/lib/support/lan.mjs";
-import { Client, root, sleep } from "../e2e/lib/lib.mjs";
+import { Client, root, sleep } from "../e2e/lib/harness.mjs";
 import { processorUs } from "../e2e/lib/usage.mjs";
 import { onFrames } from "./clients.mjs";
 

@@ -13,7 +13,7 @@ import assert from "node:assert/strict";
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { parseArgs } from "node:util";
-import { Client, Cluster, REPLY_MS, sleep, until } from "../e2e/lib/lib.mjs";
+import { Client, Cluster, REPLY_MS, sleep, until } from "../e2e/lib/harness.mjs";
 import { processorUs } from "../e2e/lib/usage.mjs";
 
 const text = { type: "string" };

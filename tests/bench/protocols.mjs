@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import tls from "node:tls";
 import { parseArgs } from "node:util";
-import { Cluster, sleep, until } from "../e2e/lib/lib.mjs";
+import { Cluster, sleep, until } from "../e2e/lib/harness.mjs";
 import { HttpConnection, outcome, sqsRequest } from "../e2e/lib/sqs_smq.mjs";
 import { processorUs, residentKiB } from "../e2e/lib/usage.mjs";
 import { Work, clients } from "./clients.mjs";

@@ -20,7 +20,7 @@ import { cpSync, readFileSync, readdirSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { Cluster, root, sleep, until } from "../e2e/lib/lib.mjs";
+import { Cluster, root, sleep, until } from "../e2e/lib/harness.mjs";
 
 const QUEUES = ["q0", "q1", "q2", "q3", "q4"]; // Each instance of the library publishes to all of them and consumes from all.
 const LIMIT_MS = 60000; // The time limit for all connections to return.

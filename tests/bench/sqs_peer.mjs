@@ -13,7 +13,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { Cluster } from "../e2e/lib/lib.mjs";
+import { Cluster } from "../e2e/lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../e2e/lib/sqs_smq.mjs";
 import { sqs } from "./clients.mjs";
 

@@ -19,7 +19,7 @@ import { cpus } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { parseArgs, promisify } from "node:util";
-import { Cluster, root, sleep } from "../e2e/lib/lib.mjs";
+import { Cluster, root, sleep } from "../e2e/lib/harness.mjs";
 
 const text = (fallback) => ({ type: "string", ...(fallback && { default: fallback }) });
 const { values: arg } = parseArgs({

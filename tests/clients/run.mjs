@@ -5,7 +5,7 @@ import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs, promisify } from "node:util";
-import { Cluster, program, root, sleepNow, until } from "../e2e/lib/lib.mjs";
+import { Cluster, program, root, sleepNow, until } from "../e2e/lib/harness.mjs";
 import { Proxy } from "./proxy.mjs";
 import { ScenarioRun } from "./steps.mjs";
 

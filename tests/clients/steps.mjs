@@ -6,7 +6,7 @@ import { mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { isDeepStrictEqual } from "node:util";
-import { sleep, until } from "../e2e/lib/lib.mjs";
+import { sleep, until } from "../e2e/lib/harness.mjs";
 
 const WAIT_MS = 90000;
 // The libraries' default timeouts are too short for a busy machine.

@@ -9,7 +9,7 @@ import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import axe from "axe-core";
 import { chromium } from "playwright-core";
-import { until } from "../e2e/lib/lib.mjs";
+import { until } from "../e2e/lib/harness.mjs";
 
 export const isFull = Boolean(process.env.CONSOLE_FULL);
 

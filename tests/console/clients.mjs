@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { cpSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Client, root, until } from "../e2e/lib/lib.mjs";
+import { Client, root, until } from "../e2e/lib/harness.mjs";
 
 /** A queue, topic or subscription. */
 export class Queue {

@@ -2,7 +2,7 @@
 // them is slow. Each test creates its own queues, and verifies the effect of a button with holdfastctl or a client.
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
-import { Cluster, until } from "../e2e/lib/lib.mjs";
+import { Cluster, until } from "../e2e/lib/harness.mjs";
 import { Tab, isFull, launch } from "./browser.mjs";
 import { Queue, runSnippet } from "./clients.mjs";
 

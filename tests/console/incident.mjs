@@ -1,7 +1,7 @@
 // Runs a job system with 20 queues through an incident, so that the console has something realistic to show. After a
 // calm period, workers begin to fail, hang and fall behind, an operator pauses a queue, and finally the leader is killed.
 import { randomUUID } from "node:crypto";
-import { sleep } from "../e2e/lib/lib.mjs";
+import { sleep } from "../e2e/lib/harness.mjs";
 import { Queue } from "./clients.mjs";
 
 const random = (max) => Math.floor(Math.random() * max);

@@ -4,7 +4,7 @@
 //
 // The incident needs at least 6 minutes to show all its problems.
 // `tests/run console` installs the packages. The font is Debian's fonts-inter.
-import { Cluster } from "../e2e/lib/lib.mjs";
+import { Cluster } from "../e2e/lib/harness.mjs";
 import { Tab, launch } from "./browser.mjs";
 import { runIncident } from "./incident.mjs";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { Connection } from "../e2e/lib/amqp.mjs";
-import { root, until } from "../e2e/lib/lib.mjs";
+import { root, until } from "../e2e/lib/harness.mjs";
 import { Fixture } from "./support.mjs";
 
 const guide = readFileSync(`${root}/docs/guides/amqp.md`, "utf8");

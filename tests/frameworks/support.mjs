@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { after, before } from "node:test";
-import { Cluster, root, until } from "../e2e/lib/lib.mjs";
+import { Cluster, root, until } from "../e2e/lib/harness.mjs";
 
 const PROGRAM_MS = 600000;
 

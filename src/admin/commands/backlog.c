@@ -1,7 +1,7 @@
 /* Implements the backlog commands.
  *
  * "backlog status" reads no files. "backlog drop" asks the broker to recover the
- * readable messages of a corrupt segment (broker/backlog/recovery.h), and backlog_drop_tick()
+ * readable messages of a corrupt segment (broker/backlog/segment_recovery.h), and backlog_drop_tick()
  * waits until that recovery ends. A node runs only one "backlog drop" at a time. */
 #include "queue/backlog/backlog.h"
 #include "admin/args.h"
@@ -9,8 +9,8 @@
 #include "admin/commands/table.h"
 #include "base/text/plural.h"
 #include "broker/admin/audit.h"
-#include "broker/backlog/paging.h"
-#include "broker/backlog/recovery.h"
+#include "broker/backlog/pager_status.h"
+#include "broker/backlog/segment_recovery.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
 #include "replica/storage.h"

@@ -15,7 +15,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/admin/events.h"
 #include "broker/internal.h"
-#include "broker/delivery/lease.h"
+#include "broker/delivery/requeue.h"
 #include "broker/admin/operate.h"
 #include "broker/outbox.h"
 #include "broker/publish/publish.h"

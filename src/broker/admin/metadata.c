@@ -5,7 +5,7 @@
 #include "broker/tenant/change_rate.h"
 #include "broker/internal.h"
 #include "broker/admin/operate.h"
-#include "broker/api/policy.h"
+#include "broker/api/access_policy.h"
 
 static struct slice
 contents(const struct bytes *buffer)

@@ -22,7 +22,7 @@
 #include "broker/outbox.h"
 #include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"
-#include "broker/client/subscriber.h"
+#include "broker/client/jms_subscriber.h"
 #include "broker/admin/task.h"
 #include "broker/topic/topics.h"
 #include "queue/record/format_version.h"

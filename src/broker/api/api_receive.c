@@ -10,7 +10,7 @@
 #include "broker/api/api.h"
 
 #include "base/mem.h"
-#include "broker/api/attempts.h"
+#include "broker/api/receive_attempts.h"
 #include "broker/delivery/expiry.h"
 #include "broker/internal.h"
 #include "broker/delivery/lease.h"
@@ -352,7 +352,7 @@ void
 poll_end(struct broker *b, struct poll *poll)
 {
     /* While this poll waited, another request with the same attempt id
-     * (broker/api/attempts.h) may have received messages. The poll then returns the same
+     * (broker/api/receive_attempts.h) may have received messages. The poll then returns the same
      * messages. */
     if (is_repeated(b, poll->lq->queue, poll->request))
         poll_serve(b, poll);
@@ -545,7 +545,7 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
         wait_secs = LIMIT_WAIT_SECS;
     lq->polled_ms = b->clock.time_ms;
     api_catch_up(b, lq);
-    /* A repeated request (broker/api/attempts.h) leases no additional messages, so it is
+    /* A repeated request (broker/api/receive_attempts.h) leases no additional messages, so it is
      * served even while deliveries to the client's node are paused. */
     if (is_repeated(b, q, request)) {
         serve(b, q, request);

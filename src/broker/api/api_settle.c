@@ -24,6 +24,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
 #include "broker/delivery/lease.h"
+#include "broker/delivery/requeue.h"
 #include "broker/delivery/settle.h"
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"

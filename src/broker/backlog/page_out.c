@@ -14,7 +14,7 @@
 
 #include "broker/delivery/delay.h"
 #include "broker/internal.h"
-#include "broker/backlog/paging.h"
+#include "broker/backlog/pager_status.h"
 
 #include <assert.h>
 

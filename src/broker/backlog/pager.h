@@ -17,7 +17,7 @@
 
 #include "base/minmax.h"
 #include "broker/backlog/page_records.h"
-#include "broker/backlog/paging.h"
+#include "broker/backlog/pager_status.h"
 
 /* No segment is created while the node has this many. */
 #define PAGER_SEGMENTS_MAX     131072

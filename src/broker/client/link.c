@@ -17,7 +17,7 @@
 #include "broker/tenant/quota.h"
 #include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"
-#include "broker/client/subscriber.h"
+#include "broker/client/jms_subscriber.h"
 #include "broker/client/temporary.h"
 #include "broker/topic/topics.h"
 

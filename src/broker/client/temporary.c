@@ -6,7 +6,7 @@
 #include "broker/internal.h"
 #include "broker/client/link.h"
 #include "broker/outbox.h"
-#include "broker/client/subscriber.h"
+#include "broker/client/jms_subscriber.h"
 #include "queue/topic/topic.h"
 #include "rpc/link_options.h"
 

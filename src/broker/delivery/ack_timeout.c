@@ -6,7 +6,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
 #include "broker/delivery/isolation.h"
-#include "broker/delivery/lease.h"
+#include "broker/delivery/requeue.h"
 #include "queue/message/message_history.h"
 
 /* The minimum time between two scans of a queue's sessions. */

@@ -3,7 +3,7 @@
 
 #include "base/limits.h"
 #include "broker/admin/admin.h"
-#include "broker/api/attempts.h"
+#include "broker/api/receive_attempts.h"
 #include "broker/admin/audit.h"
 #include "broker/backlog/backlog_expiry.h"
 #include "broker/delivery/delay.h"
@@ -11,7 +11,7 @@
 #include "broker/topic/fanout.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
-#include "broker/delivery/lease.h"
+#include "broker/delivery/requeue.h"
 #include "broker/admin/operate.h"
 #include "queue/message/bulk.h"
 #include "queue/message/dedup.h"

@@ -6,7 +6,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/failures.h"
 #include "broker/internal.h"
-#include "broker/delivery/lease.h"
+#include "broker/delivery/requeue.h"
 #include "queue/message/message_history.h"
 
 /* A single loss is usually an ordinary restart, which must not slow the queue down. */

@@ -1,6 +1,5 @@
-/* Implements leases and requeues messages from leases and sessions. A lease keeps a
- * message in flight until a deadline, and belongs to any client that has its receipt
- * handle. */
+/* Implements leases. A lease keeps a message in flight until a deadline, and belongs to any client
+ * that has its receipt handle. */
 #ifndef HF_BROKER_LEASE_H
 #define HF_BROKER_LEASE_H
 
@@ -29,43 +28,5 @@ uint64_t lease_extend(struct broker *b,
 void leases_expire(struct broker *b, struct leader_queue *lq);
 /* Sets the timer for the lease that expires first. */
 void leases_schedule(struct broker *b, struct leader_queue *lq);
-
-/* Returns the parameters for requeuing messages of q at timestamp_ms. Its callbacks
- * count delayed messages, failed deliveries and dead letters, and schedule dispatches and
- * dead-letter notifications. */
-struct requeue
-requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms);
-/* Requeues an in-flight message that was never sent. `order` is its new place in the
- * delivery order. The delivery is not counted. */
-void requeue_unseen(struct broker *b, struct message *m, uint64_t order);
-/* Requeues an in-flight message at its old position, without counting the delivery.
- * Returns the batch that the reply must wait for. */
-uint64_t requeue_in_place(struct broker *b, struct message *m);
-/* Requeues m at its old position, because its consumer shut down or lost its permission
- * while processing m. The delivery counts towards max-deliveries, but m is never
- * dead-lettered. `kind` is the enum msg_history_kind to record. Returns the batch that
- * output about m must wait for. */
-uint64_t requeue_interrupted(struct broker *b, struct message *m, uint8_t kind);
-/* Requeues m at its old position, because the node of its AMQP consumer shut down or
- * failed. The delivery stays in the delivery count that consumers see, but does not count towards
- * max-deliveries. */
-void requeue_after_node_loss(struct broker *b, struct message *m);
-/* Requeues a message that its consumer released, at the end of the ready queue. The message
- * becomes ready at ready_ms, or after the queue's retry delay if ready_ms is 0. Returns
- * the batch that the reply must wait for. m may be freed. The caller must call
- * dispatch(). */
-uint64_t requeue_released(struct broker *b,
-                          struct message *m,
-                          enum return_cause cause,
-                          uint64_t ready_ms);
-/* Requeues or dead-letters an unacked message whose delivery has failed. The message keeps its
- * position if its consumer's policy says so and the queue has no retry
- * delay. Otherwise it goes to the back of the queue. `kind`
- * is the enum msg_history_kind that explains why. Returns the batch that output about the
- * message must wait for. m may be freed. The caller must call dispatch(). */
-uint64_t requeue_failed(struct broker *b,
-                        struct message *m,
-                        enum return_cause cause,
-                        uint8_t kind);
 
 #endif

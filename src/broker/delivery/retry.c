@@ -4,7 +4,7 @@
 
 #include "base/minmax.h"
 #include "broker/internal.h"
-#include "broker/delivery/lease.h"
+#include "broker/delivery/requeue.h"
 #include "queue/message/message_history.h"
 
 #define DEFAULT_DELIVERIES    5

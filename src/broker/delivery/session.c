@@ -10,7 +10,7 @@
 #include "broker/tenant/authz.h"
 #include "broker/internal.h"
 #include "broker/delivery/isolation.h"
-#include "broker/delivery/lease.h"
+#include "broker/delivery/requeue.h"
 #include "broker/outbox.h"
 #include "broker/timer.h"
 #include "queue/message/message_history.h"

@@ -9,7 +9,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/internal.h"
 #include "broker/delivery/isolation.h"
-#include "broker/delivery/lease.h"
+#include "broker/delivery/requeue.h"
 #include "broker/outbox.h"
 #include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"

@@ -9,7 +9,7 @@
 #include "broker/delivery/dead_letters.h"
 #include "broker/tenant/grants.h"
 #include "broker/internal.h"
-#include "broker/delivery/lease.h"
+#include "broker/delivery/requeue.h"
 #include "broker/delivery/session.h"
 #include "broker/admin/task.h"
 #include "broker/client/temporary.h"
@@ -136,7 +136,7 @@ permits(struct broker *b,
             credential);
     const struct access_key *key = access_key_of(keys_of(b), credential);
     if (needed == ACCESS_CONSUME && name_is_subscriber(slice_from_text(name))) {
-        /* To consume from the queue of a JMS topic subscriber (broker/client/subscriber.h), a
+        /* To consume from the queue of a JMS topic subscriber (broker/client/jms_subscriber.h), a
          * client needs the consume permission on the topic instead of the queue. */
         const struct subscription *sub =
             subscription_first_of(b->state, slice_from_text(name));

@@ -15,7 +15,7 @@
 #include "broker/internal.h"
 #include "broker/topic/overflow.h"
 #include "broker/tenant/storage_quota.h"
-#include "broker/client/subscriber.h"
+#include "broker/client/jms_subscriber.h"
 #include "queue/message/message_source.h"
 #include "queue/topic/subscription.h"
 #include "queue/tenant/tenant.h"

@@ -13,7 +13,7 @@
 #include "broker/tenant/quota.h"
 #include "broker/delivery/retry.h"
 #include "broker/topic/rewind.h"
-#include "broker/client/subscriber.h"
+#include "broker/client/jms_subscriber.h"
 #include "broker/admin/task.h"
 #include "queue/record/record_check.h"
 

@@ -230,7 +230,7 @@ struct record_lease {
     uint64_t until_ms;            /* The end of the lease. */
     struct credential credential; /* The credential of the client that asked for it. */
     /* For LEASE, combines a hash of the client's id for the receive request with the message's
-     * position in the reply, so that a repeated request gets the same reply (broker/api/attempts.h). 0
+     * position in the reply, so that a repeated request gets the same reply (broker/api/receive_attempts.h). 0
      * if the request has no such id. */
     uint64_t attempt;
 };

@@ -1,7 +1,7 @@
 // The amqp drill. The clients follow the FAILOVER section of holdfast-amqp(7). A body identifies a publish, and a
 // delivery tag identifies a stored message. One sender uses no deduplication ids, so its duplicates show that the kills
 // interrupt transfers.
-import { Cluster, sleep, until } from "../../e2e/lib/lib.mjs";
+import { Cluster, sleep, until } from "../../e2e/lib/harness.mjs";
 import { killLeader, stayConnected } from "./amqp_faults.mjs";
 
 const KILLS = Number(process.argv[2]);

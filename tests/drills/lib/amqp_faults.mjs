@@ -1,6 +1,6 @@
 // The reconnection loop and the leader kills that the drills amqp and transactions share.
 import { Connection } from "../../e2e/lib/amqp.mjs";
-import { sleep, until } from "../../e2e/lib/lib.mjs";
+import { sleep, until } from "../../e2e/lib/harness.mjs";
 
 /** Calls use() with a connection to each node in rotation while hasWork() is true. `first` is the index of the first
  * node. Appends every error other than the end of a connection to `errors`. */

@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
-import { Cluster, root, until } from "../../e2e/lib/lib.mjs";
+import { Cluster, root, until } from "../../e2e/lib/harness.mjs";
 import { Topics } from "../../e2e/lib/subscriptions.mjs";
 
 const run = promisify(execFile);

@@ -2,7 +2,7 @@
 // fails. Its prepare(trial) is not measured, and its `settings` go into the configuration of every node. hostile.mjs
 // defines Trial and the checks that apply to all cases.
 import assert from "node:assert/strict";
-import { sleep, until } from "../../e2e/lib/lib.mjs";
+import { sleep, until } from "../../e2e/lib/harness.mjs";
 import { elements, httpRequest, outcome, smqRequest, sqsRequest } from "../../e2e/lib/sqs_smq.mjs";
 
 export const MIB = 1 << 20;

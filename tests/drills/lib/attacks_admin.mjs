@@ -2,7 +2,7 @@
 // permissions of single requests.
 import assert from "node:assert/strict";
 import { Api } from "../../e2e/lib/api.mjs";
-import { sleep } from "../../e2e/lib/lib.mjs";
+import { sleep } from "../../e2e/lib/harness.mjs";
 import { httpRequest } from "../../e2e/lib/sqs_smq.mjs";
 import { ATTACK_MS, MIB, dump, hammer, repeated } from "./attacks.mjs";
 

@@ -1,6 +1,6 @@
 // The AMQP cases of tests/drills/hostile, in the format of attacks.mjs.
 import assert from "node:assert/strict";
-import { sleep, until } from "../../e2e/lib/lib.mjs";
+import { sleep, until } from "../../e2e/lib/harness.mjs";
 import { ATTACK_MS, MIB, dump, hammer } from "./attacks.mjs";
 import { ALL, HEADER, abort, accept, begin, credit, data, detach, emptyProperties, frame, join, receiver, sender, text, times, transfers } from "./support/frames.mjs";
 

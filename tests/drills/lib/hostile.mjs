@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { statSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import { Worker, isMainThread, parentPort, workerData } from "node:worker_threads";
-import { Cluster, sleep } from "../../e2e/lib/lib.mjs";
+import { Cluster, sleep } from "../../e2e/lib/harness.mjs";
 import { HttpConnection, outcome, sqsRequest } from "../../e2e/lib/sqs_smq.mjs";
 import { watchGrowth } from "../../e2e/lib/usage.mjs";
 import { attacks as pullAttacks } from "./attacks.mjs";

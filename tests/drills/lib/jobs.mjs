@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { Cluster, root, sleep, until } from "../../e2e/lib/lib.mjs";
+import { Cluster, root, sleep, until } from "../../e2e/lib/harness.mjs";
 
 const JOBS = process.env.DRILL_SHORT ? 2000 : 10000;
 const JOBS_A_SECOND = 150;

@@ -7,7 +7,7 @@ import { cpSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import net from "node:net";
 import { join } from "node:path";
-import { Cluster, program, root, sleep, until } from "../../e2e/lib/lib.mjs";
+import { Cluster, program, root, sleep, until } from "../../e2e/lib/harness.mjs";
 
 const require = createRequire(join(root, "tests/e2e/"));
 const { SQS } = require("@aws-sdk/client-sqs");

@@ -1,6 +1,6 @@
 // The queue-restore drill. Most messages of the restored queue are paged out, both in the backup and after the restore.
 import { join } from "node:path";
-import { Cluster, until } from "../../e2e/lib/lib.mjs";
+import { Cluster, until } from "../../e2e/lib/harness.mjs";
 import { Topics } from "../../e2e/lib/subscriptions.mjs";
 
 const MESSAGES = Number(process.argv[2]);

@@ -2,7 +2,7 @@
 // messages. It then creates the unfiltered subscription cms and replays the archive to it. The clients check bodies,
 // order and duplicates.
 import { isDeepStrictEqual } from "node:util";
-import { Cluster, until } from "../../e2e/lib/lib.mjs";
+import { Cluster, until } from "../../e2e/lib/harness.mjs";
 import { residentKiB, watchGrowth } from "../../e2e/lib/usage.mjs";
 import { TopicLoad, needDiskSpace } from "./topic_load.mjs";
 

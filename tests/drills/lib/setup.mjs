@@ -7,7 +7,7 @@ import https from "node:https";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import tls from "node:tls";
-import { program, root, sleep, until } from "../../e2e/lib/lib.mjs";
+import { program, root, sleep, until } from "../../e2e/lib/harness.mjs";
 import { expiredPem } from "../../e2e/lib/setup.mjs";
 
 const require = createRequire(join(root, "tests/e2e/package.json"));

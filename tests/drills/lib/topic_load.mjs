@@ -4,7 +4,7 @@ import { statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { root, sleep } from "../../e2e/lib/lib.mjs";
+import { root, sleep } from "../../e2e/lib/harness.mjs";
 
 const PROGRAM = join(process.env.HOLDFAST_BIN ?? join(root, "build"), "tests/drills/topic-load");
 const STALL_MS = 180000;

@@ -2,7 +2,7 @@
 // transactions of varying size. They use no deduplication ids and resend nothing after a reconnect. Each copy has the
 // number of its transaction, so the drill can compare what a client was told with what took effect.
 import { Connection } from "../../e2e/lib/amqp.mjs";
-import { Cluster, sleep, until } from "../../e2e/lib/lib.mjs";
+import { Cluster, sleep, until } from "../../e2e/lib/harness.mjs";
 import { killLeader, stayConnected } from "./amqp_faults.mjs";
 
 const [MESSAGES, KILLS] = process.argv.slice(2).map(Number);

@@ -6,7 +6,7 @@ import net from "node:net";
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
-import { Cluster, sleep, sleepNow, until } from "../../e2e/lib/lib.mjs";
+import { Cluster, sleep, sleepNow, until } from "../../e2e/lib/harness.mjs";
 import { Crowd } from "./support/crowd.mjs";
 import { Lan } from "./support/lan.mjs";
 import { Rng } from "./support/rng.mjs";

@@ -8,7 +8,7 @@ import { createRequire } from "node:module";
 import net from "node:net";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { Cluster, root, sleep, until } from "../../e2e/lib/lib.mjs";
+import { Cluster, root, sleep, until } from "../../e2e/lib/harness.mjs";
 
 const SQS_HOST = "sqs.holdfast.test";
 const SQS_PORT = Number(process.env.DRILL_PORT ?? 24400);

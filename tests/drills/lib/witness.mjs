@@ -2,7 +2,7 @@
 // without those of the drill's event loop. It repeatedly sets its capacity, which needs a log entry each time. It
 // replies to any IPC message with its longest pause since the previous one.
 import { once } from "node:events";
-import { Client, sleep } from "../../e2e/lib/lib.mjs";
+import { Client, sleep } from "../../e2e/lib/harness.mjs";
 
 const [{ url, ca, login }] = await once(process, "message");
 let longestMs = 0;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Api, description } from "../lib/api.mjs";
-import { Cluster, until } from "../lib/lib.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
 
 const NO_MESSAGE = "01900000-0000-7000-8000-000000000000";
 const commands = Object.keys(description.paths).filter((path) => path !== "/v1/control" && description.paths[path].post).map((path) => path.slice("/v1/".length));

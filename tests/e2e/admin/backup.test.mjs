@@ -6,7 +6,7 @@ import { closeSync, copyFileSync, existsSync, openSync, readFileSync, readdirSyn
 import net from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, root, sleep, until } from "../lib/lib.mjs";
+import { Cluster, root, sleep, until } from "../lib/harness.mjs";
 
 const bin = (dir, name) => {
   const base = process.env.HOLDFAST_BIN;

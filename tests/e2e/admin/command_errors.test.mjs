@@ -6,7 +6,7 @@ import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, printed, program, until } from "../lib/lib.mjs";
+import { Cluster, printed, program, until } from "../lib/harness.mjs";
 
 // A failed command is freed at once. With these settings glibc overwrites freed memory, so the node
 // crashes on a use after free even when it was built without AddressSanitizer.

@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { after, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
 import { refused, succeeds } from "../lib/fixture.mjs";
-import { Client, Cluster, program, until } from "../lib/lib.mjs";
+import { Client, Cluster, program, until } from "../lib/harness.mjs";
 
 let cluster;
 let leader;

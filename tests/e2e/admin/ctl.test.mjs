@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import tls from "node:tls";
-import { Cluster, program as programOf, root, sleep, until } from "../lib/lib.mjs";
+import { Cluster, program as programOf, root, sleep, until } from "../lib/harness.mjs";
 
 const program = programOf("ctl", "holdfastctl");
 const hasProgram = (name, ...args) => spawnSync(name, args).error === undefined;

@@ -7,7 +7,7 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import https from "node:https";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, program, until } from "../lib/lib.mjs";
+import { Cluster, program, until } from "../lib/harness.mjs";
 
 const EXIT = { failed: 1, usage: 2, notFound: 4, unreachable: 6, denied: 8, timeout: 9 };
 let cluster, follower, key, remote;

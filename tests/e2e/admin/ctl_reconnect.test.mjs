@@ -7,7 +7,7 @@ import https from "node:https";
 import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
 import { WebSocketServer } from "ws";
-import { Cluster, program, until } from "../lib/lib.mjs";
+import { Cluster, program, until } from "../lib/harness.mjs";
 
 const LINES = 60;
 let cluster, there;

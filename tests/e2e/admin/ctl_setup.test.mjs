@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
 import { promisify } from "node:util";
-import { program, root, until } from "../lib/lib.mjs";
+import { program, root, until } from "../lib/harness.mjs";
 import { expiredPem } from "../lib/setup.mjs";
 
 const HOSTS = ["a.example.net", "b.example.net", "c.example.net"];

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { request } from "node:https";
 import { json } from "node:stream/consumers";
 import { after, before, test } from "node:test";
-import { until } from "../lib/lib.mjs";
+import { until } from "../lib/harness.mjs";
 import { scrape, value } from "../lib/monitoring.mjs";
 import { Topics, numbered } from "../lib/subscriptions.mjs";
 

@@ -7,7 +7,7 @@ import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { Cluster, Client, program, root, until } from "../lib/lib.mjs";
+import { Cluster, Client, program, root, until } from "../lib/harness.mjs";
 import { get, parseLogfmt, readLog } from "../lib/monitoring.mjs";
 
 const clusters = [];

@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, root, until } from "../lib/lib.mjs";
+import { Cluster, root, until } from "../lib/harness.mjs";
 import { expressions, faults, get, parseMetrics, scrape, value } from "../lib/monitoring.mjs";
 
 let cluster, leader, follower;

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
-import { Client, Cluster, program, until } from "../lib/lib.mjs";
+import { Client, Cluster, program, until } from "../lib/harness.mjs";
 import { HttpConnection, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 let source, target;

@@ -5,7 +5,7 @@ import { readdirSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { Api, description } from "../lib/api.mjs";
-import { Cluster, program, until } from "../lib/lib.mjs";
+import { Cluster, program, until } from "../lib/harness.mjs";
 
 let cluster;
 let api;

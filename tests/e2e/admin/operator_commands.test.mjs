@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import net from "node:net";
 import { after, before, test } from "node:test";
-import { Client, Cluster, program, until } from "../lib/lib.mjs";
+import { Client, Cluster, program, until } from "../lib/harness.mjs";
 
 let cluster, admin, publisher;
 before(async () => {

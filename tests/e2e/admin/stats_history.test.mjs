@@ -2,7 +2,7 @@
 // although the base protocol's shortest periods are 5 and 30 minutes.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { Cluster, sleep, until } from "../lib/lib.mjs";
+import { Cluster, sleep, until } from "../lib/harness.mjs";
 
 const DAY_SECS = 86400;
 const HOLD_SECS = 3;

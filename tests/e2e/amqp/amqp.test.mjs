@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { after, afterEach, before, test } from "node:test";
 import rhea from "rhea";
 import { Connection, askForTls } from "../lib/amqp.mjs";
-import { Cluster, until } from "../lib/lib.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
 
 const dir = mkdtempSync(`${tmpdir()}/holdfast-amqp-`);
 const nodes = {};

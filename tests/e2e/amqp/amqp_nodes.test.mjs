@@ -5,7 +5,7 @@ import { readdirSync, rmSync } from "node:fs";
 import { after, afterEach, before, test } from "node:test";
 import rhea from "rhea";
 import { Connection } from "../lib/amqp.mjs";
-import { Client, Cluster, until } from "../lib/lib.mjs";
+import { Client, Cluster, until } from "../lib/harness.mjs";
 import { HttpConnection, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const SOLE = { desired_capabilities: ["sole-connection-for-container"] };

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { after, before, test } from "node:test";
 import rhea from "rhea-promise";
-import { Cluster, root, until } from "../lib/lib.mjs";
+import { Cluster, root, until } from "../lib/harness.mjs";
 import { skipWithout } from "../lib/specification.mjs";
 
 const language = process.env.AMQP_LANGUAGE;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before } from "node:test";
 import { casesOf, isId, refused, succeeds } from "../lib/fixture.mjs";
-import { Cluster, until } from "../lib/lib.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
 
 const NOBODY = "01a1c09f-5b10-7000-8c4e-93d6f1a42e3f";
 const WRITE_QUEUE_BYTES = 262144;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
-import { until } from "../lib/lib.mjs";
+import { until } from "../lib/harness.mjs";
 import { HttpConnection, elements, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
 

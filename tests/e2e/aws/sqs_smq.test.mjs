@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
-import { Cluster, printed, until } from "../lib/lib.mjs";
+import { Cluster, printed, until } from "../lib/harness.mjs";
 import { get, scrape, value } from "../lib/monitoring.mjs";
 import { HttpConnection, elements, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 

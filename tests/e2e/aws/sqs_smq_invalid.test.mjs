@@ -2,7 +2,7 @@
 // nothing. The drills test floods of connections and data.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { Cluster } from "../lib/lib.mjs";
+import { Cluster } from "../lib/harness.mjs";
 import { HttpConnection, elements, httpRequest, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const MESSAGES = "/queues/demo/messages";

@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, printed, program, until } from "../lib/lib.mjs";
+import { Cluster, printed, program, until } from "../lib/harness.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
 
 const ALL = [1, 2, 3];

@@ -6,7 +6,7 @@ import { copyFileSync, existsSync, readFileSync, renameSync, rmSync, writeFileSy
 import { join } from "node:path";
 import tls from "node:tls";
 import { after, before, test } from "node:test";
-import { Cluster, until } from "../lib/lib.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
 import { readLog, scrape, value } from "../lib/monitoring.mjs";
 
 let cluster, leader, follower;

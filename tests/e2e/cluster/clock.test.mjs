@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { program, root, until } from "../lib/lib.mjs";
+import { program, root, until } from "../lib/harness.mjs";
 import { readLog, scrape, value } from "../lib/monitoring.mjs";
 import { Topics, numbered } from "../lib/subscriptions.mjs";
 

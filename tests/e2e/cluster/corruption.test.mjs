@@ -7,7 +7,7 @@ import { closeSync, cpSync, existsSync, mkdtempSync, openSync, readFileSync, rea
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { Cluster, crc32c, root, until } from "../lib/lib.mjs";
+import { Cluster, crc32c, root, until } from "../lib/harness.mjs";
 
 const bin = (dir, name) => {
   const base = process.env.HOLDFAST_BIN;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, Client, program, until } from "../lib/lib.mjs";
+import { Cluster, Client, program, until } from "../lib/harness.mjs";
 import { get, parseLogfmt, readLog } from "../lib/monitoring.mjs";
 
 const DRAIN_SECS = 8;

@@ -1,7 +1,7 @@
 // Tests failover by killing, stopping and pausing nodes while clients are active.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { Cluster, sleep, until } from "../lib/lib.mjs";
+import { Cluster, sleep, until } from "../lib/harness.mjs";
 
 let cluster;
 before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "saved-session-timeout-secs": 60, "election-timeout-ms": 1000 } }); }, { timeout: 120000 });

@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, crc32c, printed, program, until } from "../lib/lib.mjs";
+import { Cluster, crc32c, printed, program, until } from "../lib/harness.mjs";
 
 let cluster;
 before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": 1000 } }); }, { timeout: 120000 });

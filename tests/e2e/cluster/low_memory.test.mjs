@@ -5,7 +5,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { Cluster, printed, program, root, until } from "../lib/lib.mjs";
+import { Cluster, printed, program, root, until } from "../lib/harness.mjs";
 
 const LOW_KIB = 64 << 10;
 const BODY_BYTES = 60000;

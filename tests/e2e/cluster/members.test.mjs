@@ -6,7 +6,7 @@ import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, readFileSync,
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
-import { Cluster, program, sleep, until } from "../lib/lib.mjs";
+import { Cluster, program, sleep, until } from "../lib/harness.mjs";
 
 let cluster;
 before(async () => {

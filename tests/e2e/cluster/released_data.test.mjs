@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { readContents } from "../../fixtures/contents.mjs";
 import { succeeds } from "../lib/fixture.mjs";
-import { Client, Cluster, printed, root, until } from "../lib/lib.mjs";
+import { Client, Cluster, printed, root, until } from "../lib/harness.mjs";
 
 const fixtures = join(root, "tests/fixtures");
 const versions = readdirSync(fixtures).filter((name) => /^\d+\.\d+\.\d+$/.test(name));

@@ -5,7 +5,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { copyFileSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, program, until } from "../lib/lib.mjs";
+import { Cluster, program, until } from "../lib/harness.mjs";
 import { EARLY, Topics, numbered } from "../lib/subscriptions.mjs";
 
 const [QUEUE_CREATE, PUBLISH, ACCESS_SET] = [3, 7, 40]; // record types

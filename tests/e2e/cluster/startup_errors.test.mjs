@@ -5,7 +5,7 @@ import { chownSync, cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, r
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, program, until } from "../lib/lib.mjs";
+import { Cluster, program, until } from "../lib/harness.mjs";
 
 let cluster;
 before(async () => { cluster = await Cluster.up({ nodes: 1 }); }, { timeout: 60000 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
-import { Cluster, sleep, until } from "../lib/lib.mjs";
+import { Cluster, sleep, until } from "../lib/harness.mjs";
 import { get, readLog, scrape, value } from "../lib/monitoring.mjs";
 import { PeerProxies } from "../lib/proxy.mjs";
 import { HttpConnection, elements, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";

@@ -1,6 +1,6 @@
 // Runs test rows against a cluster and returns a description of each mismatch.
 import assert from "node:assert/strict";
-import { Client, sleep } from "../lib/lib.mjs";
+import { Client, sleep } from "../lib/harness.mjs";
 import { objectText, shortName } from "./json.mjs";
 
 const WAIT_MS = 15000;

@@ -7,7 +7,7 @@ import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, program, root } from "../lib/lib.mjs";
+import { Cluster, program, root } from "../lib/harness.mjs";
 
 let cluster;
 let workDir;

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, test } from "node:test";
-import { program, until } from "../lib/lib.mjs";
+import { program, until } from "../lib/harness.mjs";
 
 const server = program("server", "holdfastd");
 const tool = program("ctl", "holdfastctl");

@@ -9,7 +9,7 @@ import { createServer } from "node:net";
 import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { root } from "../lib/lib.mjs";
+import { root } from "../lib/harness.mjs";
 
 const DEFAULT_PORT = 9443;
 

@@ -1,7 +1,7 @@
 // Runs the base protocol's quick start on each of three nodes, and passes messages between clients on different nodes.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { Cluster, until } from "../lib/lib.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
 
 let cluster;
 before(async () => { cluster = await Cluster.up({ nodes: 3 }); }, { timeout: 120000 });

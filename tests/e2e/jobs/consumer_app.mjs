@@ -2,7 +2,7 @@
 import { createInterface } from "node:readline";
 import { SQS } from "@aws-sdk/client-sqs";
 import { Consumer } from "sqs-consumer";
-import { until } from "../lib/lib.mjs";
+import { until } from "../lib/harness.mjs";
 
 const sqs = new SQS({ region: "us-east-1" });
 const { QueueUrl } = await until(() => sqs.getQueueUrl({ QueueName: "jobs" }));

@@ -8,7 +8,7 @@
 //
 // The worker prints the body of each job that it has completed, and exits when its standard input closes.
 import { readFileSync } from "node:fs";
-import { Client } from "../lib/lib.mjs";
+import { Client } from "../lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const options = JSON.parse(process.argv[2]);

@@ -4,7 +4,7 @@ import net from "node:net";
 import tls from "node:tls";
 import rhea from "rhea";
 import terminus from "rhea/lib/terminus.js";
-import { REPLY_MS } from "./lib.mjs";
+import { REPLY_MS } from "./harness.mjs";
 
 const TLS_HEADER = Buffer.from("AMQP\x02\x01\0\0");
 const AMQP_VALUE_DESCRIPTOR = Buffer.from([0x00, 0x53, 0x77]);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import https from "node:https";
 import Ajv from "ajv/dist/2020.js";
-import { program, REPLY_MS, until } from "./lib.mjs";
+import { program, REPLY_MS, until } from "./harness.mjs";
 
 export const description = JSON.parse(execFileSync(program("server", "holdfastd"), ["--openapi"]));
 

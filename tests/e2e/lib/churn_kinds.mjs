@@ -5,7 +5,7 @@ import net from "node:net";
 import { Duplex } from "node:stream";
 import tls from "node:tls";
 import { deflateRawSync } from "node:zlib";
-import { Client, until } from "./lib.mjs";
+import { Client, until } from "./harness.mjs";
 
 const port = (cluster, node) => Number(new URL(cluster.info.nodes[node].url).port);
 /** Resolves when the socket has closed, with or without an error. */

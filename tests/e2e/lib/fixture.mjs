@@ -2,7 +2,7 @@
 // Afterwards the fixture disconnects the remaining clients and deletes the remaining messages.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Client, until } from "./lib.mjs";
+import { Client, until } from "./harness.mjs";
 
 const COLUMNS = ["messages", "publishers", "subscribers", "saved", "admins", "unacknowledged", "dead", "delayed", "durable"];
 const UUID7 = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;

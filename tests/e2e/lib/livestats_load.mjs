@@ -1,7 +1,7 @@
 // The workload of livestats.test.mjs. The clients send random requests until they are stopped, and track their
 // in-flight messages. Every choice is valid at any time, so a failure can be understood without a seed.
 import assert from "node:assert/strict";
-import { Client, sleep, until } from "./lib.mjs";
+import { Client, sleep, until } from "./harness.mjs";
 
 const chance = (share) => Math.random() < share;
 const below = (count) => Math.floor(Math.random() * count);

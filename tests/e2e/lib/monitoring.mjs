@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import http from "node:http";
 import { join } from "node:path";
-import { sleepNow, until } from "./lib.mjs";
+import { sleepNow, until } from "./harness.mjs";
 
 /** Sends one request on a new connection and returns { status, headers, text }. */
 export async function get(url, { method = "GET", headers = {}, timeout = 15000 } = {}) {

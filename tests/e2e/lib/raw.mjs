@@ -4,7 +4,7 @@ import net from "node:net";
 import tls from "node:tls";
 import { randomBytes } from "node:crypto";
 import { constants, deflateRawSync, inflateRawSync } from "node:zlib";
-import { REPLY_MS, sleep } from "./lib.mjs";
+import { REPLY_MS, sleep } from "./harness.mjs";
 
 const TAIL = Buffer.from([0, 0, 0xff, 0xff]);
 

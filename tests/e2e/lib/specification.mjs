@@ -1,7 +1,7 @@
 // Access to the protocol specifications, which belong to others and are not part of the repository.
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { root } from "./lib.mjs";
+import { root } from "./harness.mjs";
 
 const directory = process.env.HOLDFAST_SPECIFICATIONS ?? join(root, "..", "shared", "seeds");
 

@@ -4,7 +4,7 @@ import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { createInterface } from "node:readline";
-import { Client, Cluster, program, until } from "./lib.mjs";
+import { Client, Cluster, program, until } from "./harness.mjs";
 
 /** A time that is earlier than every message of a test. */
 export const EARLY = new Date(Date.now() - 3600000).toISOString();

@@ -1,7 +1,7 @@
 // Tests the admin commands on messages that are paged out. The commands go to a follower, which forwards them.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { Cluster, until } from "../lib/lib.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
 import { numbered, Topics } from "../lib/subscriptions.mjs";
 
 const COUNT = 90;

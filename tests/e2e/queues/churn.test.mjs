@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { CAPACITY, cutMidMessage, kinds } from "../lib/churn_kinds.mjs";
-import { Cluster, sleep, until } from "../lib/lib.mjs";
+import { Cluster, sleep, until } from "../lib/harness.mjs";
 
 const TOTAL = Number(process.env.CHURN ?? 1500);
 const IS_LONG = TOTAL >= 10000;

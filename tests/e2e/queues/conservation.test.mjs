@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, printed, until } from "../lib/lib.mjs";
+import { Cluster, printed, until } from "../lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 import { holdfastctl, Topics } from "../lib/subscriptions.mjs";
 

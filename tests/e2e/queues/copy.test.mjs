@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { casesOf, refused, succeeds } from "../lib/fixture.mjs";
-import { Cluster, until } from "../lib/lib.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
 
 const WRITE_QUEUE_BYTES = 262144;
 let cluster;

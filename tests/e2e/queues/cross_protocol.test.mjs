@@ -5,7 +5,7 @@ import { after, before, test } from "node:test";
 import rhea from "rhea";
 import { Connection } from "../lib/amqp.mjs";
 import * as batch from "../lib/batch.mjs";
-import { Cluster } from "../lib/lib.mjs";
+import { Cluster } from "../lib/harness.mjs";
 import { HttpConnection, elements, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const { types, message: { data_section: data, data_sections: severalData, encode } } = rhea;

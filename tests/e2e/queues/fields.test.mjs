@@ -13,7 +13,7 @@ import { NOT_UTF8, NO_CODE, row, tooBig } from "../fields/rows.mjs";
 import { assertNone, assertUnchanged, carry, runFresh, runOpen, runTogether, snapshot } from "../fields/run.mjs";
 import * as settings from "../fields/settings.mjs";
 import * as subscribing from "../fields/subscriber.mjs";
-import { Cluster, until } from "../lib/lib.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
 
 const MESSAGES_MAX = 24;
 const MEMORY_MAX = 8 << 20;

@@ -2,7 +2,7 @@
 // is the id of the requirement that it checks.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { until } from "../lib/lib.mjs";
+import { until } from "../lib/harness.mjs";
 import { EARLY, numbered, Topics } from "../lib/subscriptions.mjs";
 
 const REJECT = { ack: 0, reason: "no such author" };

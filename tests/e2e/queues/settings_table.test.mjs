@@ -6,7 +6,7 @@ import rhea from "rhea";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
 import * as batch from "../lib/batch.mjs";
-import { Client, Cluster, until } from "../lib/lib.mjs";
+import { Client, Cluster, until } from "../lib/harness.mjs";
 import { HttpConnection, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const HOUR_MS = 3600000;

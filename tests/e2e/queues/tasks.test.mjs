@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { after, before, test } from "node:test";
-import { Cluster, program, until } from "../lib/lib.mjs";
+import { Cluster, program, until } from "../lib/harness.mjs";
 
 const COUNT = 200;
 let cluster;

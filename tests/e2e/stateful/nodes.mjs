@@ -4,7 +4,7 @@ import { execFile } from "node:child_process";
 import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
-import { Cluster, program, sleep } from "../lib/lib.mjs";
+import { Cluster, program, sleep } from "../lib/harness.mjs";
 
 /** A node counts as hung if a request or a check takes this long. The longest legitimate wait is a 30 s long poll. */
 export const HANG_MS = 90000;

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // A stateful fuzzer that sends random admin commands and protocol requests to a real cluster. README.md explains it.
 import { join } from "node:path";
-import { root } from "../lib/lib.mjs";
+import { root } from "../lib/harness.mjs";
 import { get } from "../lib/monitoring.mjs";
 import { Admin } from "./admin.mjs";
 import { amqpActions } from "./amqp.mjs";

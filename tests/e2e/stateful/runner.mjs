@@ -3,7 +3,7 @@ import { randomInt } from "node:crypto";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { sleep } from "../lib/lib.mjs";
+import { sleep } from "../lib/harness.mjs";
 import { Failure, HANG_MS } from "./nodes.mjs";
 import { Random } from "./random.mjs";
 

@@ -1,6 +1,6 @@
 // The WebSocket requests of the stateful fuzzer: publishers, subscribers and administrators whose connections stay open
 // across steps.
-import { Client } from "../lib/lib.mjs";
+import { Client } from "../lib/harness.mjs";
 import { dedupId, messageKey, messageKind, subject } from "./pools.mjs";
 import { toJson } from "./random.mjs";
 

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
-import { Cluster, printed, program, until } from "../lib/lib.mjs";
+import { Cluster, printed, program, until } from "../lib/harness.mjs";
 import { scrape, value } from "../lib/monitoring.mjs";
 import { HttpConnection, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 

@@ -4,7 +4,7 @@ import net from "node:net";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
-import { Client, Cluster, until } from "../lib/lib.mjs";
+import { Client, Cluster, until } from "../lib/harness.mjs";
 import { HttpConnection, httpRequest, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const FILES = 512; // Half of the descriptors are for clients, and a sixteenth of those for the admin port.

@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
-import { Client, Cluster, printed, program, until } from "../lib/lib.mjs";
+import { Client, Cluster, printed, program, until } from "../lib/harness.mjs";
 import { HttpConnection, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 let cluster;

@@ -8,7 +8,7 @@ import { existsSync, openSync, readFileSync, readdirSync, readSync, statSync, wr
 import net from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Client, Cluster, program, root, until } from "../lib/lib.mjs";
+import { Client, Cluster, program, root, until } from "../lib/harness.mjs";
 
 let cluster;
 before(async () => { cluster = await Cluster.up({ nodes: 1 }); }, { timeout: 60000 });

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
 import { succeeds } from "../lib/fixture.mjs";
-import { Client, Cluster, until } from "../lib/lib.mjs";
+import { Client, Cluster, until } from "../lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 
 test("an isolated node suspends all credentials, keeps its control socket, and resumes with a leader", async (t) => {

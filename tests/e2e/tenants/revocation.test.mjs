@@ -13,7 +13,7 @@ import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
 import { succeeds } from "../lib/fixture.mjs";
-import { Client, Cluster, until } from "../lib/lib.mjs";
+import { Client, Cluster, until } from "../lib/harness.mjs";
 import { HttpConnection, httpRequest, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const IS_LONG = process.env.HOLDFAST_LONG === "1";

@@ -6,7 +6,7 @@ import { mkdtempSync, rmdirSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { Cluster, until } from "../lib/lib.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
 import { HttpConnection, outcome, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const MIB = 1 << 20;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { until } from "../lib/lib.mjs";
+import { until } from "../lib/harness.mjs";
 import { scrape, value } from "../lib/monitoring.mjs";
 import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 import { byKey, EARLY, holdfastctl, numbered, Topics } from "../lib/subscriptions.mjs";

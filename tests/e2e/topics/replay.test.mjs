@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { root, until } from "../lib/lib.mjs";
+import { root, until } from "../lib/harness.mjs";
 import { byKey, EARLY, numbered, Topics } from "../lib/subscriptions.mjs";
 
 let t;

@@ -1,7 +1,7 @@
 // Tests the topic and subscription commands and their permissions, over the control socket and over WebSocket.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { until } from "../lib/lib.mjs";
+import { until } from "../lib/harness.mjs";
 import { numbered, Topics } from "../lib/subscriptions.mjs";
 
 const DENIED = 660;

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import rhea from "rhea";
 import { Connection } from "../lib/amqp.mjs";
-import { Client, Cluster, printed, until } from "../lib/lib.mjs";
+import { Client, Cluster, printed, until } from "../lib/harness.mjs";
 import { HttpConnection, elements, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 
 const [topic, sub, dlq] = ["news", "cms", "cms.dlq"];

@@ -1,7 +1,7 @@
 // Tests every administrator command of the base WebSocket protocol: its exact format and its effect on other clients.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { Cluster, until } from "../lib/lib.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
 import { Raw, closeFrame, frame } from "../lib/raw.mjs";
 
 const UNKNOWN = "01a1c09f-62da-7000-a30b-0817c9a42e3f"; // A well-formed id that no message has.

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after, afterEach, before, test } from "node:test";
 import * as batch from "../lib/batch.mjs";
 import { refused, succeeds } from "../lib/fixture.mjs";
-import { Client, Cluster, until } from "../lib/lib.mjs";
+import { Client, Cluster, until } from "../lib/harness.mjs";
 
 let cluster, leader, node, everything;
 const clients = [];

@@ -7,7 +7,7 @@ import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
-import { Cluster, Client, root, sleep, until } from "../lib/lib.mjs";
+import { Cluster, Client, root, sleep, until } from "../lib/harness.mjs";
 import { Raw, Wire, closeFrame, frame, pack, upgrade } from "../lib/raw.mjs";
 
 const LIMIT = 65536; // max-ws-msg-len

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
 import { succeeds } from "../lib/fixture.mjs";
-import { Cluster, root, sleep, until } from "../lib/lib.mjs";
+import { Cluster, root, sleep, until } from "../lib/harness.mjs";
 
 const TIMEOUT_SECS = 3;
 

@@ -5,7 +5,7 @@ import { ChangeMessageVisibilityCommand, DeleteMessageCommand, ReceiveMessageCom
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
 import { succeeds } from "../lib/fixture.mjs";
-import { Client, Cluster, printed, until } from "../lib/lib.mjs";
+import { Client, Cluster, printed, until } from "../lib/harness.mjs";
 import { HttpConnection, elements, smqRequest } from "../lib/sqs_smq.mjs";
 
 let cluster;

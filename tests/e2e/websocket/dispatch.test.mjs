@@ -5,7 +5,7 @@ import { fork } from "node:child_process";
 import { after, afterEach, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
 import { succeeds } from "../lib/fixture.mjs";
-import { Client, Cluster, printed, root, until } from "../lib/lib.mjs";
+import { Client, Cluster, printed, root, until } from "../lib/harness.mjs";
 import { scrape, value } from "../lib/monitoring.mjs";
 import { HttpConnection, elements, sqsRequest } from "../lib/sqs_smq.mjs";
 

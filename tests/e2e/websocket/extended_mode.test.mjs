@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import { after, afterEach, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
 import { refused, succeeds } from "../lib/fixture.mjs";
-import { Client, Cluster, printed, until } from "../lib/lib.mjs";
+import { Client, Cluster, printed, until } from "../lib/harness.mjs";
 
 const MIB = 1 << 20;
 const YEAR_SECS = 31536000;

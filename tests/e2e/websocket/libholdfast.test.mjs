@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, printed, program, root, until } from "../lib/lib.mjs";
+import { Cluster, printed, program, root, until } from "../lib/harness.mjs";
 
 const build = join(root, "build");
 const read = (path) => readFileSync(join(root, path), "utf8");

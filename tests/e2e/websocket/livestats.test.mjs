@@ -2,7 +2,7 @@
 // must match the message listings and the clients' own in-flight messages.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { Cluster, sleep, until } from "../lib/lib.mjs";
+import { Cluster, sleep, until } from "../lib/harness.mjs";
 import { Administrator, LONG_DELAY, Publisher, Subscriber } from "../lib/livestats_load.mjs";
 
 const PAGE = 100;

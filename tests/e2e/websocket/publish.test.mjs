@@ -6,7 +6,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { casesOf, isId, refused, succeeds } from "../lib/fixture.mjs";
-import { Cluster, program, until } from "../lib/lib.mjs";
+import { Cluster, program, until } from "../lib/harness.mjs";
 import { Raw, frame } from "../lib/raw.mjs";
 
 let cluster;

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { Duplex } from "node:stream";
 import { after, before, test } from "node:test";
 import tls from "node:tls";
-import { Client, Cluster, printed, until } from "../lib/lib.mjs";
+import { Client, Cluster, printed, until } from "../lib/harness.mjs";
 import { readLog } from "../lib/monitoring.mjs";
 
 const dir = mkdtempSync(join(tmpdir(), "holdfast-resumption-"));

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { after, before, describe } from "node:test";
 import { casesOf, isId, refused, succeeds } from "../lib/fixture.mjs";
-import { Cluster, REPLY_MS, sleep, until } from "../lib/lib.mjs";
+import { Cluster, REPLY_MS, sleep, until } from "../lib/harness.mjs";
 
 const WRITE_QUEUE_BYTES = 262144;
 const MAX_TASKS = 12;

@@ -1,7 +1,7 @@
 // Clients that do not read their replies cannot exhaust the memory of a node, or block other clients.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { Cluster, until } from "../lib/lib.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
 import { scrape, value } from "../lib/monitoring.mjs";
 import { watchGrowth } from "../lib/usage.mjs";
 

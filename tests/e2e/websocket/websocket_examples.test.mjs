@@ -8,7 +8,7 @@ import net from "node:net";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { after, before, test } from "node:test";
-import { Client, Cluster, root, until } from "../lib/lib.mjs";
+import { Client, Cluster, root, until } from "../lib/harness.mjs";
 import { readSpecification, skipWithout } from "../lib/specification.mjs";
 
 const ROLES = { publish: "publisher", consume: "subscriber", stats: "admin" };

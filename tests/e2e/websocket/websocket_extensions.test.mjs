@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
-import { Client, Cluster, printed, until } from "../lib/lib.mjs";
+import { Client, Cluster, printed, until } from "../lib/harness.mjs";
 
 const QUEUE = "Orders_2.eu";
 let cluster, node, made, publisher, subscriber;

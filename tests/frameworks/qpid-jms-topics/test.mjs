@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { until } from "../../e2e/lib/lib.mjs";
+import { until } from "../../e2e/lib/harness.mjs";
 import { Fixture } from "../support.mjs";
 
 const fixture = new Fixture("qpid-jms-topics");

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { before, test } from "node:test";
-import { root } from "../../e2e/lib/lib.mjs";
+import { root } from "../../e2e/lib/harness.mjs";
 import { Fixture } from "../support.mjs";
 
 const fixture = new Fixture("terraform");

@@ -1,7 +1,7 @@
 /* Wrappers between the gateway and the broker. They report outputs to the checker
  * (outputs.h) and implement the mutants of transparent failover. mutant_wrap.c explains
  * the wrapping. */
-#include "broker/api/attempts.h"
+#include "broker/api/receive_attempts.h"
 #include "broker/internal.h"
 #include "broker/delivery/session.h"
 #include "tests/sim/checker/checker.h"

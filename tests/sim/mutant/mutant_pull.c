@@ -1,7 +1,7 @@
 /* The mutants of deduplication, retention, receive requests and tasks. mutant_wrap.c explains the
  * wrapping. */
 #include "broker/api/api.h"
-#include "broker/api/attempts.h"
+#include "broker/api/receive_attempts.h"
 #include "broker/delivery/expiry.h"
 #include "broker/internal.h"
 #include "broker/timer.h"

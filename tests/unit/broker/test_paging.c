@@ -6,7 +6,7 @@
 #include "broker/backlog/backlog_reader.h"
 #include "broker/internal.h"
 #include "broker/admin/operate.h"
-#include "broker/backlog/recovery.h"
+#include "broker/backlog/segment_recovery.h"
 #include "queue/message/bulk.h"
 
 #include <stdio.h>

@@ -5,7 +5,7 @@
 import tls from "node:tls";
 import { smq, sqs } from "../../../bench/clients.mjs";
 import { Connection } from "../../../e2e/lib/amqp.mjs";
-import { Client, sleep } from "../../../e2e/lib/lib.mjs";
+import { Client, sleep } from "../../../e2e/lib/harness.mjs";
 import { HttpConnection, elements, outcome } from "../../../e2e/lib/sqs_smq.mjs";
 import { Rng } from "./rng.mjs";
 

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { Cluster, program } from "../../../e2e/lib/lib.mjs";
+import { Cluster, program } from "../../../e2e/lib/harness.mjs";
 import { run } from "./cluster.mjs";
 
 const IDS = [1, 2, 3];

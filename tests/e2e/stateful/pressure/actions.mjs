@@ -4,7 +4,7 @@ import { execFile } from "node:child_process";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import rhea from "rhea";
-import { program, sleep } from "../../lib/lib.mjs";
+import { program, sleep } from "../../lib/harness.mjs";
 import { holdfastctl, mustSucceed } from "../nodes.mjs";
 import { MIB } from "./small_nodes.mjs";
 import { attempt, isClientError, receive, selector } from "./tenant.mjs";

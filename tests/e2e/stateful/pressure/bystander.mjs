@@ -1,5 +1,5 @@
 // The small, well-behaved tenant of the pressure test. It sends one short message at a time and consumes it at once.
-import { sleep } from "../../lib/lib.mjs";
+import { sleep } from "../../lib/harness.mjs";
 import { Failure } from "../nodes.mjs";
 import { Tenant, isClientError, selector } from "./tenant.mjs";
 

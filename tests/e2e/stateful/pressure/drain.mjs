@@ -1,5 +1,5 @@
 // The last phase of the pressure test, in which healthy consumers must be able to empty every queue.
-import { sleep } from "../../lib/lib.mjs";
+import { sleep } from "../../lib/harness.mjs";
 import { EXIT_NOT_FOUND, Failure, HANG_MS } from "../nodes.mjs";
 import { attempt, receive } from "./tenant.mjs";
 

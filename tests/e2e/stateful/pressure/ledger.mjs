@@ -1,7 +1,7 @@
 // Checks that each message that has entered a queue is still in it, or is counted as removed.
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { Cluster } from "../../lib/lib.mjs";
+import { Cluster } from "../../lib/harness.mjs";
 import { Failure, mustSucceed } from "../nodes.mjs";
 import { attempt } from "./tenant.mjs";
 

@@ -1,5 +1,5 @@
 // The pressure test: greedy tenants combine all features on nodes with little memory and small disks. README.md explains it.
-import { sleep } from "../../lib/lib.mjs";
+import { sleep } from "../../lib/harness.mjs";
 import { Admin } from "../admin.mjs";
 import { Failure } from "../nodes.mjs";
 import { Random } from "../random.mjs";

@@ -3,7 +3,7 @@ import { execFile, execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { Cluster, sleep } from "../../lib/lib.mjs";
+import { Cluster, sleep } from "../../lib/harness.mjs";
 import { get, parseLogfmt } from "../../lib/monitoring.mjs";
 import { Failure, Nodes, control } from "../nodes.mjs";
 

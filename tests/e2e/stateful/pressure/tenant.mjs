@@ -1,7 +1,7 @@
 // An access key of the pressure test, with its queues and a client for each protocol.
 import rhea from "rhea";
 import { Connection } from "../../lib/amqp.mjs";
-import { Client } from "../../lib/lib.mjs";
+import { Client } from "../../lib/harness.mjs";
 import { HttpConnection, smqRequest, sqsRequest } from "../../lib/sqs_smq.mjs";
 
 const CONNECTIONS_MAX = 100;

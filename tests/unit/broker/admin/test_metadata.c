@@ -3,7 +3,7 @@
 #include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 
-#include "broker/api/policy.h"
+#include "broker/api/access_policy.h"
 #include "queue/tenant/tenant.h"
 
 #include <stdio.h>

@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "broker/internal.h"
 #include "broker/admin/operate.h"
-#include "broker/backlog/recovery.h"
+#include "broker/backlog/segment_recovery.h"
 #include "broker/admin/stats.h"
 #include "broker/admin/stats_query.h"
 #include "queue/stats_history.h"

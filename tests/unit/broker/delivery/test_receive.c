@@ -3,7 +3,7 @@
 #include "tests/unit/broker/suites.h"
 
 #include "base/mem.h"
-#include "broker/api/attempts.h"
+#include "broker/api/receive_attempts.h"
 #include "broker/internal.h"
 #include "broker/admin/message_history.h"
 #include "queue/snapshot/snapshot_write.h"

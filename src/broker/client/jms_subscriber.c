@@ -1,5 +1,5 @@
 /* Creates, reuses and replaces the queues of topic subscribers. */
-#include "broker/client/subscriber.h"
+#include "broker/client/jms_subscriber.h"
 
 #include "broker/tenant/authz.h"
 #include "broker/client/client.h"

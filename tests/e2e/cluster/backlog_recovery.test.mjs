@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, truncateSync,
 import { connect } from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, program, until } from "../lib/lib.mjs";
+import { Cluster, program, until } from "../lib/harness.mjs";
 import { holdfastctl, Topics } from "../lib/subscriptions.mjs";
 
 const ALL = [1, 2, 3];

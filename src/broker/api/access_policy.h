@@ -1,8 +1,8 @@
 /* Reads and edits the JSON policies that are stored in the metadata of queues and topics. The
  * leader edits a policy, so that concurrent edits cannot overwrite each other. All functions are
  * pure, and they accept any UTF-8 text. */
-#ifndef HF_BROKER_POLICY_H
-#define HF_BROKER_POLICY_H
+#ifndef HF_BROKER_ACCESS_POLICY_H
+#define HF_BROKER_ACCESS_POLICY_H
 
 #include "base/bytes.h"
 

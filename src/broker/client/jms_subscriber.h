@@ -8,8 +8,8 @@
  * permission on the topic.
  *
  * Core thread of the leader only. */
-#ifndef HF_BROKER_SUBSCRIBER_H
-#define HF_BROKER_SUBSCRIBER_H
+#ifndef HF_BROKER_JMS_SUBSCRIBER_H
+#define HF_BROKER_JMS_SUBSCRIBER_H
 
 #include "rpc/rpc.h"
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, until } from "../lib/lib.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
 import { holdfastctl, Topics } from "../lib/subscriptions.mjs";
 
 const skip = process.env.HOLDFAST_LONG !== "1" && "needs HOLDFAST_LONG=1";

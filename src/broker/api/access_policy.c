@@ -1,5 +1,5 @@
 /* Edits the statements of access policies, and evaluates redrive allow policies. */
-#include "broker/api/policy.h"
+#include "broker/api/access_policy.h"
 
 #include "base/json/json_walk.h"
 #include "base/text/text.h"

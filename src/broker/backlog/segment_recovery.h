@@ -5,8 +5,8 @@
  * node, and pages in all other messages. It deletes nothing by itself. The caller polls the
  * progress, and then either finishes or cancels the recovery. A broker runs at most one
  * recovery, which is cancelled when its leadership ends. Core thread only. */
-#ifndef HF_BROKER_RECOVERY_H
-#define HF_BROKER_RECOVERY_H
+#ifndef HF_BROKER_SEGMENT_RECOVERY_H
+#define HF_BROKER_SEGMENT_RECOVERY_H
 
 #include <stdint.h>
 

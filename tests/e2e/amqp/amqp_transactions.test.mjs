@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
-import { Cluster } from "../lib/lib.mjs";
+import { Cluster } from "../lib/harness.mjs";
 
 const opened = [];
 let cluster;

@@ -13,8 +13,8 @@
  * Nothing is updated when a lease ends. Instead, each new attempt checks two older ones and frees
  * them if they can no longer be repeated. The size of the index is therefore proportional to the
  * number of leased messages. Core thread only. */
-#ifndef HF_BROKER_ATTEMPTS_H
-#define HF_BROKER_ATTEMPTS_H
+#ifndef HF_BROKER_RECEIVE_ATTEMPTS_H
+#define HF_BROKER_RECEIVE_ATTEMPTS_H
 
 #include "rpc/api_request.h"
 

@@ -1,5 +1,5 @@
-/* Implements the leader's index of receive attempts (broker/api/attempts.h). */
-#include "broker/api/attempts.h"
+/* Implements the leader's index of receive attempts (broker/api/receive_attempts.h). */
+#include "broker/api/receive_attempts.h"
 
 #include "base/mem.h"
 #include "broker/internal.h"

@@ -1,6 +1,6 @@
 /* Recovers a backlog segment one chunk at a time. The pager and scans can take messages from
  * the same segment meanwhile, so each step looks up the manifest entry again. */
-#include "broker/backlog/recovery.h"
+#include "broker/backlog/segment_recovery.h"
 
 #include "base/mem.h"
 #include "broker/admin/audit.h"

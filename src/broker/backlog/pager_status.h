@@ -1,6 +1,6 @@
 /* Shows the state of paging (broker/backlog/pager.h) to the operator. Core thread only. */
-#ifndef HF_BROKER_PAGING_H
-#define HF_BROKER_PAGING_H
+#ifndef HF_BROKER_PAGER_STATUS_H
+#define HF_BROKER_PAGER_STATUS_H
 
 #include "queue/state.h"
 

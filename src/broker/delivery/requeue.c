@@ -1,0 +1,150 @@
+/* Returns in-flight messages to their queue, and logs each return. */
+#include "broker/delivery/requeue.h"
+
+#include "broker/admin/audit.h"
+#include "broker/delivery/delay.h"
+#include "broker/delivery/dispatch.h"
+#include "broker/internal.h"
+#include "broker/timer.h"
+#include "queue/message/leased.h"
+#include "queue/message/message_history.h"
+
+#include <assert.h>
+
+static void
+on_requeued(void *ctx, struct message *m)
+{
+    struct broker *b = ctx;
+    struct leader_queue *lq = leader_queue_of(m->queue);
+    delay_message_waits(b, lq, m);
+    failures_message_waits(m, b->clock.time_ms);
+    dispatch_soon(b, lq);
+}
+
+static void
+on_counted(void *ctx, const struct message *m, uint8_t kind)
+{
+    const struct broker *b = ctx;
+    failures_add(m, kind, b->clock.time_ms);
+}
+
+static void
+on_dead_lettered(void *ctx, struct queue *q, enum dead_reason reason)
+{
+    q->totals.dead_for[reason]++;
+    notifications_schedule(ctx, leader_queue_of(q));
+}
+
+struct requeue
+requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms)
+{
+    const struct queue *target = queue_dead_target(b->state, q);
+    return (struct requeue){
+        .now_ms = timestamp_ms,
+        .order = q->next_order,
+        .dead_order = target == NULL ? 0 : target->next_order,
+        .waits_cb = on_requeued,
+        .dead_letter_cb = on_dead_lettered,
+        .counts_cb = on_counted,
+        .ctx = b,
+    };
+}
+
+/* Requeues one message, and adds its RETURN record if it is durable. */
+static uint64_t
+return_one(struct broker *b, struct message *m, const struct record_return *back)
+{
+    struct queue *q = m->queue;
+    bool is_durable = m->fields.durability > 0;
+    uint64_t timestamp_ms = is_durable ? batch_begin_now(b, false) : b->clock.time_ms;
+    struct requeue how = requeue_begin(b, q, timestamp_ms);
+    struct record record;
+    record.type = RECORD_RETURN;
+    record.queue = q->number;
+    record.back = *back;
+    record.back.dead_order = how.dead_order;
+    if (back->cause == RETURN_INTERRUPTED || back->cause == RETURN_NODE_LOSS)
+        how.counts_cb = NULL; /* The delivery counts, but it has not failed. */
+    message_return(b->state, m, &record.back, &how);
+    q->totals.requeued++;
+    if (!is_durable)
+        return b->volatile_batch;
+    batch_add(b, leader_queue_of(q), &record);
+    return batch_open_number(b);
+}
+
+void
+requeue_unseen(struct broker *b, struct message *m, uint64_t order)
+{
+    struct record_return back = {.id = m->id, .order = order, .cause = RETURN_UNSEEN};
+    return_one(b, m, &back);
+}
+
+uint64_t
+requeue_in_place(struct broker *b, struct message *m)
+{
+    struct record_return back = {.id = m->id,
+                                 .ready_ms = m->ready_ms,
+                                 .order = m->order,
+                                 .cause = RETURN_UNSEEN};
+    return return_one(b, m, &back);
+}
+
+uint64_t
+requeue_interrupted(struct broker *b, struct message *m, uint8_t kind)
+{
+    struct record_return back = {.id = m->id,
+                                 .ready_ms = m->ready_ms,
+                                 .order = m->order,
+                                 .cause = RETURN_INTERRUPTED,
+                                 .history_kind = kind};
+    m->was_retried = true;
+    return return_one(b, m, &back);
+}
+
+void
+requeue_after_node_loss(struct broker *b, struct message *m)
+{
+    struct record_return back = {.id = m->id,
+                                 .ready_ms = m->ready_ms,
+                                 .order = m->order,
+                                 .cause = RETURN_NODE_LOSS,
+                                 .history_kind = MSG_HISTORY_NODE_LOST};
+    return_one(b, m, &back);
+}
+
+uint64_t
+requeue_released(struct broker *b,
+                 struct message *m,
+                 enum return_cause cause,
+                 uint64_t ready_ms)
+{
+    m->was_retried = true;
+    struct record_return back = {
+        .id = m->id,
+        .ready_ms = ready_ms,
+        .order = m->queue->next_order,
+        .cause = (uint8_t)cause,
+    };
+    return return_one(b, m, &back);
+}
+
+uint64_t
+requeue_failed(struct broker *b,
+               struct message *m,
+               enum return_cause cause,
+               uint8_t kind)
+{
+    struct record_return back = {
+        .id = m->id,
+        .order = m->queue->next_order,
+        .cause = (uint8_t)cause,
+        .history_kind = kind,
+    };
+    if (consumer_of(m->consumer)->policy->failed_keeps_position &&
+        m->queue->settings[SETTING_RETRY_DELAY_SECS] == 0) {
+        back.ready_ms = m->ready_ms;
+        back.order = m->order;
+    }
+    return return_one(b, m, &back);
+}
