@@ -1,5 +1,5 @@
 /* Computes cluster time, the time on which all nodes agree, from the voters' wall
- * clocks (decision 88 in docs/internals/decisions.md).
+ * clocks (decision 88 in docs/internals/decisions/time.md).
  *
  * Every node sends its wall clock to every peer. From the voters' clocks the leader
  * derives the majority interval: a majority agrees that the time is at least min_ms, and a

@@ -1,5 +1,5 @@
 /* Checks cluster time against the simulated wall clocks (decision 88 in
- * docs/internals/decisions.md).
+ * docs/internals/decisions/time.md).
  *
  *   clock-monotonic  A leader's time never decreases, and is not before the timestamps
  *                    in its log.
